@@ -1,4 +1,4 @@
-"""Writes the kinds of channels for the dashboard, from dkronpy/model/channel_kinds.py.
+"""Writes the kinds of channels for the dashboard, from dkronpy/features/alerts/model/channel_kinds.py.
 
 python .ci/channel_form.py
 """
@@ -8,9 +8,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from dkronpy.model.channel_kinds import KINDS, ChannelInput
+from dkronpy.features.alerts.model.channel_kinds import KINDS, ChannelInput
 
-MODULE = Path(__file__).parent.parent / "dkronpy" / "web" / "static" / "parts" / "channel-kinds.js"
+MODULE = Path(__file__).parent.parent / "dkronpy/features/dashboard/static/parts/channel-kinds.js"
 
 
 def module() -> str:

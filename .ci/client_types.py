@@ -15,7 +15,7 @@ from dkronpy import client
 WIDTH = 120
 HEAD = '''"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
 
-Times are in RFC 3339. .ci/shapes.py writes this file from the structs in `dkronpy.api`: don't edit it."""
+Times are in RFC 3339. .ci/shapes.py writes this file from the structs beside the routes: don't edit it."""
 
 from __future__ import annotations
 

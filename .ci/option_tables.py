@@ -10,9 +10,9 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
+from dkronpy.core.options.executors import BUILT_IN
+from dkronpy.core.options.options import Description, Option
 from dkronpy.executors import ExecutorOptions, found
-from dkronpy.model.executors import BUILT_IN
-from dkronpy.model.options import Description, Option
 from dkronpy.plugins.options import described
 
 PAGES = [Path(__file__).parent.parent / "docs" / name for name in ("executors.md", "jobs.md")]

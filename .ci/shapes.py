@@ -19,17 +19,17 @@ from answer_schemas import AnswerSchemas, descriptions, reference
 from client_types import ClientTypes
 from pydantic import TypeAdapter
 
-from dkronpy.api.calendars import CalendarReviewShape
+from dkronpy.api.base.shapes import JOB_FIELDS, JobStateShape
+from dkronpy.api.jobs.calendars import CalendarReviewShape
 from dkronpy.api.openapi import option_schema
-from dkronpy.api.shapes import JOB_FIELDS, JobStateShape
+from dkronpy.core.model.auth.roles import Role
+from dkronpy.core.model.calendar import Blackout, Calendar, calendar_document
+from dkronpy.core.model.job import Job, ScheduleEntry
+from dkronpy.core.values.document import Document, written_fields
 from dkronpy.executors import found
-from dkronpy.model.access import Role
-from dkronpy.model.calendar import Blackout, Calendar, calendar_document
-from dkronpy.model.channel import KINDS, Channel
-from dkronpy.model.channel_secrets import SECRETS
-from dkronpy.model.document import Document, written_fields
-from dkronpy.model.job import Job, ScheduleEntry
-from dkronpy.model.moving import Counterpart
+from dkronpy.features.alerts.model.channel import KINDS, Channel
+from dkronpy.features.alerts.model.channel_secrets import SECRETS
+from dkronpy.features.migration.model.move import Counterpart
 
 ROOT = Path(__file__).parent.parent
 OPENAPI = ROOT / "openapi.yaml"

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias
 
 import aiohttp
 
-from dkronpy.store.contract import Guard, Put
+from dkronpy.storage.store.contract import Guard, Put
 
 Write: TypeAlias = Callable[[str, int, bytes], Awaitable[int]]
 """Puts a value under a key that has the given revision. Returns the new revision."""
@@ -59,7 +59,7 @@ async def dynamodb(address: str) -> AsyncGenerator[Write]:
     """aiobotocore's client with the store's items, but without its head and log."""
     from aiobotocore.session import AioSession
 
-    from dkronpy.store.dynamodb.batch import item_key
+    from dkronpy.storage.store.dynamodb.batch import item_key
     from tests.support.dynamodb import PASSWORD, TABLE, USER
 
     made = AioSession().create_client(
@@ -115,7 +115,7 @@ async def redis(address: str) -> AsyncGenerator[Write]:
     """redis-py's client with its connection pool, and the store's own script."""
     from redis.asyncio import Redis
 
-    from dkronpy.store.redis.data import COMMIT, commit_arguments
+    from dkronpy.storage.store.redis.data import COMMIT, commit_arguments
 
     client = Redis.from_url(f"redis://{address}")
     script = await client.script_load(COMMIT)

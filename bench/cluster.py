@@ -15,7 +15,7 @@ from tests.support.waiting import until
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import spawns_per_second, syncs_per_second
-from dkronpy.replication.files import DataDirectory
+from dkronpy.cluster.replication.files import DataDirectory
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.etcd import Etcd, running_cluster
 from tests.support.processes import runners

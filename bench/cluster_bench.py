@@ -22,8 +22,8 @@ from typing import Any
 from agent import cpu_seconds
 from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
-from dkronpy.model.execution import State
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.etcd import Etcd
 from tests.support.processes import SECOND

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.model.job import Concurrency, Job
-from dkronpy.model.outage import Notify
-from dkronpy.model.units import SECOND, parse_duration
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.outage import Notify
+from dkronpy.core.values.units import SECOND, parse_duration
 
 MINUTE, HOUR, DAY = map(parse_duration, ("1m", "1h", "1d"))
 MONDAY: Final = 1_799_020_800 * SECOND

@@ -12,9 +12,9 @@ import argparse
 import statistics
 from collections.abc import Callable, Iterable
 
-from dkronpy.gossip.profile import PROFILES, Profile
-from dkronpy.model.member import MemberStatus
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.profile import PROFILES, Profile
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.values.units import SECOND
 from tests.simulation.gossip.network import MS, Network, SimNode
 
 IDLE = 120 * SECOND

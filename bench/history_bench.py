@@ -20,17 +20,17 @@ import psutil
 import uvloop
 
 from bench.store_bench import flushes
-from dkronpy.history.contract import History, Query
-from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mongodb.tables import execution_document
-from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.rules import ended
-from dkronpy.history.search import Criteria, search
-from dkronpy.history.sql.tables import execution_rows
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.storage.history.contract import History, Query
+from dkronpy.storage.history.mongodb.history import MongoHistory
+from dkronpy.storage.history.mongodb.tables import execution_document
+from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory
+from dkronpy.storage.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.rules import ended
+from dkronpy.storage.history.search import Criteria, search
+from dkronpy.storage.history.sql.tables import execution_rows
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.history.store.history import StoreHistory
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.etcd import Etcd
 

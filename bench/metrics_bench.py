@@ -17,14 +17,14 @@ from pathlib import Path
 import msgspec
 from agent import agent, cpu_seconds, resident_mb
 
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.metrics.job_metrics import fold
-from dkronpy.model.figures import Figures, JobFigures, RunMark
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import Cursor
-from dkronpy.store.contract import Put
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.cluster.metrics.job_metrics import fold
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.store.contract import Put
+from dkronpy.storage.store.embedded.store import SqliteStore
 
 
 async def fill(data: Path, jobs: int, runs: int) -> None:

@@ -21,7 +21,7 @@ from agent import cpu_seconds, resident_mb
 from cluster import cluster, raw_limits
 from simulated_nodes import serve
 
-from dkronpy.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.messages import Address
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
 from tests.support.waiting import until

@@ -27,16 +27,16 @@ import msgspec
 
 from bench import company
 from bench.company import DAY, MINUTE, NO_NODE, REBOOTING, ROUTINES, START, Fortnight, Planted, is_night
-from dkronpy.agent.watchdog.alarms import AlarmKeeper
-from dkronpy.agent.watchdog.cluster_faults import failing_channels, gone_nodes
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.execution import State
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm, Notification, Subject
-from dkronpy.model.order import Ended, Key
-from dkronpy.model.units import SECOND, parse_duration, whole_seconds
-from dkronpy.planning.step import Step
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import SECOND, parse_duration, whole_seconds
+from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
+from dkronpy.features.alerts.watchdog.cluster_faults import failing_channels, gone_nodes
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.simulation.test_notifications import Watched  # earlier commits have it only there
 from tests.simulation.world import SimulatedNode
 from tests.support.host import health_checks

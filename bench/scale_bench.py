@@ -27,12 +27,12 @@ from pathlib import Path
 from agent import agent, cpu_seconds, free_port, resident_mb, spawn, wait_healthy
 from cluster import STORES, etcd_pids, limit_time, prepared, raw_limits, runner_pids, wait_until_healthy
 
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import Cursor
-from dkronpy.replication.store import write_all
-from dkronpy.store.contract import Store
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.cluster.replication.store import write_all
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.store.contract import Store
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.cluster import Cluster
 from tests.support.etcd import Etcd
 from tests.support.waiting import until

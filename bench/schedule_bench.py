@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 
 from croniter import croniter
 
-from dkronpy.schedule import Schedule, parse
+from dkronpy.core.schedule import Schedule, parse
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -24,12 +24,12 @@ from aiohttp import web
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from dkronpy import __version__
-from dkronpy.garbage import collect_only_new
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.profile import LAN
-from dkronpy.model.execution import State
-from dkronpy.model.order import Attach, Ended, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
-from dkronpy.node import leader_session
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.profile import LAN
+from dkronpy.cluster.node import leader_session
+from dkronpy.core.model.nodes.order import Attach, Ended, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
+from dkronpy.core.model.runs.execution import State
+from dkronpy.util.garbage import collect_only_new
 from tests.support.processes import HOST, free_port
 from tests.support.serf import our_node
 

@@ -17,8 +17,8 @@ from typing import Final
 import uvloop
 
 from bench.bare_clients import BARE, Write
-from dkronpy.store.contract import Guard, Put, Store
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.storage.store.contract import Guard, Put, Store
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.stores import SERVERS
 
 WRITERS: Final = (1, 16)

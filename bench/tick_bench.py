@@ -14,15 +14,15 @@ import time
 from typing import Any, Final
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.leader.commit import operations_of
-from dkronpy.model.execution import Execution
-from dkronpy.model.job import Concurrency, Job, JobState
-from dkronpy.model.member import Member
-from dkronpy.model.records import Cursor, RunRecord
-from dkronpy.model.units import SECOND
-from dkronpy.planning.board import Board, Snapshot
-from dkronpy.planning.plan import plan
+from dkronpy.cluster.leader.commit import operations_of
+from dkronpy.core.model.job import Concurrency, Job, JobState
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.records import Cursor, RunRecord
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import Keys, encode
 
 START: Final = 1_795_219_200 * SECOND
 ROUNDS: Final = 30

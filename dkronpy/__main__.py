@@ -6,7 +6,7 @@ import gc
 import os
 import sys
 
-from dkronpy.record.command_line import parse
+from dkronpy.cli.record.command_line import parse
 
 
 def main() -> int:
@@ -20,7 +20,7 @@ def main() -> int:
         from dkronpy.cli.main import main
 
         return main()
-    from dkronpy.record.recorder import record
+    from dkronpy.cli.record.recorder import record
 
     os._exit(record(wanted))
 

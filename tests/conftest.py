@@ -15,8 +15,8 @@ import hypothesis
 import pytest
 from hypothesis.internal.conjecture import providers
 
-from dkronpy.model import executors
-from dkronpy.schedule.zones import shared_zone
+from dkronpy.core.options import executors
+from dkronpy.core.schedule.zones import shared_zone
 from tests.support import consul, programs
 from tests.support.machine import MEMORY
 

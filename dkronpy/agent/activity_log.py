@@ -16,14 +16,14 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.activity import act_shape
-from dkronpy.config.values import SYSLOG
-from dkronpy.logs import FirstFailure
-from dkronpy.model.activity import AuditEntry
-from dkronpy.model.units import SECOND
-from dkronpy.reports.processors.syslog import connected, local_header, send
+from dkronpy.api.jobs.activity import act_shape
+from dkronpy.cluster.config.values import SYSLOG
+from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.reports.processors.syslog import connected, local_header, send
 from dkronpy.runner.spool import replace_file
-from dkronpy.threads import Threads
+from dkronpy.util.logs import FirstFailure
+from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from contextlib import AsyncExitStack
 
 from aiohttp import ClientSession, web
 
-from dkronpy import __version__, logs
+from dkronpy import __version__
 from dkronpy.agent import leaving
 from dkronpy.agent.checkup import Checkup
 from dkronpy.agent.executors import Executors
@@ -27,35 +27,37 @@ from dkronpy.agent.server import Server
 from dkronpy.agent.startup import check_port, join, lock, private_directory, statsd_sinks, tags_of, with_tag, writing
 from dkronpy.agent.status import Health, Systemd, log_node
 from dkronpy.api.app import UPKEEP
-from dkronpy.api.context import Keyring, Services
-from dkronpy.api.monitoring import metrics_app
-from dkronpy.api.waiting import waiting_app
-from dkronpy.catalog.mirror import ForeignValue
-from dkronpy.config import ConfigError, Loaded, Settings, changes, reloaded
-from dkronpy.election import clocks
-from dkronpy.garbage import collect_only_new
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.context import GossipError, NameTakenError
-from dkronpy.gossip.gossip import Gossip, GossipSettings
-from dkronpy.gossip.profile import PROFILES
-from dkronpy.metrics import Metrics, statsd
-from dkronpy.metrics.gauges import DiskGauges
-from dkronpy.model import cluster_zone, store_id
-from dkronpy.model.faults import StartError
-from dkronpy.model.limits import NO_LIMITS, Limits
-from dkronpy.model.member import Member, Peer
-from dkronpy.node import fault_lane, leader_session
-from dkronpy.node.cluster_fence import ClusterFence
-from dkronpy.node.node import Node
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.files import Membership, ReplicationError
-from dkronpy.rpc import tls as rpc
-from dkronpy.rpc.dialer import Dialer, open_session
+from dkronpy.api.base.context import Keyring, Services
+from dkronpy.api.cluster.monitoring import metrics_app
+from dkronpy.api.cluster.waiting import waiting_app
+from dkronpy.cluster.config import ConfigError, Loaded, Settings, changes, reloaded
+from dkronpy.cluster.election import clocks
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.context import GossipError, NameTakenError
+from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
+from dkronpy.cluster.gossip.profile import PROFILES
+from dkronpy.cluster.metrics import Metrics, statsd
+from dkronpy.cluster.metrics.gauges import DiskGauges
+from dkronpy.cluster.node import fault_lane, leader_session
+from dkronpy.cluster.node.cluster_fence import ClusterFence
+from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Membership, ReplicationError
+from dkronpy.cluster.rpc import tls as rpc
+from dkronpy.cluster.rpc.dialer import Dialer, open_session
+from dkronpy.core.model import cluster_zone
+from dkronpy.core.model.faults import StartError
+from dkronpy.core.model.nodes import store_id
+from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.model.nodes.member import Member, Peer
+from dkronpy.core.schedule import ScheduleError, local_zone
 from dkronpy.runner.protocol import RunnerError
-from dkronpy.runner.rights import withhold
-from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.tasks import leaves, needed
-from dkronpy.threads import Threads
+from dkronpy.runner.system.rights import withhold
+from dkronpy.storage.catalog.mirror import ForeignValue
+from dkronpy.util import logs
+from dkronpy.util.garbage import collect_only_new
+from dkronpy.util.tasks import leaves, needed
+from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 

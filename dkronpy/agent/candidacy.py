@@ -6,19 +6,19 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 
-from dkronpy.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.config import Settings
-from dkronpy.election.claims import Claims
-from dkronpy.election.election import Election, ElectionConnections, Message, peers
-from dkronpy.election.leadership import Leadership, Term
-from dkronpy.election.raft import TICK
-from dkronpy.model.member import Member, MemberStatus, Peer
-from dkronpy.model.records import Epoch
-from dkronpy.replication.server import Replication
-from dkronpy.rpc.channel import Keys
-from dkronpy.rpc.dialer import Dialer
-from dkronpy.store.contract import Store
-from dkronpy.tasks import needed
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.election.claims import Claims
+from dkronpy.cluster.election.election import Election, ElectionConnections, Message, peers
+from dkronpy.cluster.election.leadership import Leadership, Term
+from dkronpy.cluster.election.raft import TICK
+from dkronpy.cluster.replication.server import Replication
+from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.core.model.nodes.member import Member, MemberStatus, Peer
+from dkronpy.core.model.records import Epoch
+from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.store.contract import Store
+from dkronpy.util.tasks import needed
 
 
 class Candidacy:

@@ -9,8 +9,8 @@ from typing import Any
 from dkronpy.agent.listening import Certificates
 from dkronpy.agent.status import Disk
 from dkronpy.agent.zones import HostZone
-from dkronpy.model.faults import Faults, HealthCheck, NodeCheck
-from dkronpy.node.node import Node
+from dkronpy.cluster.node.node import Node
+from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck
 
 
 class Checkup:

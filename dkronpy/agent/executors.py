@@ -8,11 +8,11 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
+from dkronpy.core.options.options import Description
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
-from dkronpy.model.options import Description
 from dkronpy.plugins import packaged
-from dkronpy.threads import Threads
+from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 

@@ -7,8 +7,8 @@ import signal
 from pathlib import Path
 from typing import Final
 
-from dkronpy.config import Settings
-from dkronpy.model.faults import StartError
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.faults import StartError
 
 _IGNORED_BY_PYTHON: Final = frozenset({signal.SIGPIPE, signal.SIGXFSZ})
 

@@ -9,10 +9,10 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.model.member import Member
-from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
-from dkronpy.rpc.dialer import Dialer, answered_within
-from dkronpy.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
+from dkronpy.cluster.rpc.dialer import Dialer, answered_within
+from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.core.model.nodes.member import Member
 
 log = logging.getLogger(__name__)
 

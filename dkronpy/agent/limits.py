@@ -8,9 +8,9 @@ import os
 import pwd
 from typing import Final
 
-from dkronpy.config import Settings
-from dkronpy.model.limits import MAX_ANNOUNCED, Limits
-from dkronpy.threads import Threads
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED, Limits
+from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 

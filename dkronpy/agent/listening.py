@@ -10,18 +10,18 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.auth import HttpsFiles
-from dkronpy.api.auth import Tls as ApiTls
-from dkronpy.config import Settings
-from dkronpy.metrics.gauges import CertificateGauge
-from dkronpy.model.faults import StartError
-from dkronpy.net.hosts import join_host_port
-from dkronpy.net.requests import LONGEST_HEADER
-from dkronpy.net.sockets import EVERYWHERE, bound
-from dkronpy.rpc import tls
-from dkronpy.rpc.tls import Tls as RpcTls
-from dkronpy.tls.pem import BadCertificate
-from dkronpy.tls.port import Guard, Port, protect
+from dkronpy.api.auth.origin import HttpsFiles
+from dkronpy.api.auth.origin import Tls as ApiTls
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.metrics.gauges import CertificateGauge
+from dkronpy.cluster.rpc import tls
+from dkronpy.cluster.rpc.tls import Tls as RpcTls
+from dkronpy.core.model.faults import StartError
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.net.requests import LONGEST_HEADER
+from dkronpy.util.net.sockets import EVERYWHERE, bound
+from dkronpy.util.tls.pem import BadCertificate
+from dkronpy.util.tls.port import Guard, Port, protect
 
 log = logging.getLogger(__name__)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import uvloop
 
-from dkronpy.loops import Separated, is_address
+from dkronpy.util.loops import Separated, is_address
 
 
 class AgentLoop(Separated, uvloop.Loop):

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.kinds import RecordKind
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.catalog.provisions import Provisions
-from dkronpy.catalog.secrets import JobSecrets, Sealing
-from dkronpy.config import Settings
-from dkronpy.model.references import Reference, references
-from dkronpy.notify.owners import lender
-from dkronpy.store.contract import Store
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.references import Reference, references
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.messages.owners import lender
+from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.kinds import RecordKind
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.provisions import Provisions
+from dkronpy.storage.catalog.writers.secrets import JobSecrets, Sealing
+from dkronpy.storage.store.contract import Store
 
 
 async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.zones import ZoneKeeper
-from dkronpy.election.clocks import Clocks
+from dkronpy.cluster.election.clocks import Clocks
+from dkronpy.cluster.replication.server import Replication
+from dkronpy.core.model.faults import HealthCheck, NodeCheck
 from dkronpy.features.feature import Host
-from dkronpy.model.faults import HealthCheck, NodeCheck
-from dkronpy.replication.server import Replication
-from dkronpy.store.monitored import MonitoredStore
+from dkronpy.storage.store.monitored import MonitoredStore
 
 
 @dataclass(frozen=True)

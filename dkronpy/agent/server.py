@@ -20,40 +20,40 @@ from dkronpy.agent.status import log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
 from dkronpy.agent.zones import ZoneKeeper
 from dkronpy.api.app import application
-from dkronpy.api.context import Cluster, Services
-from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.config import Backend, Settings
-from dkronpy.election import election as election_connections
-from dkronpy.election.claims import Claims
-from dkronpy.election.clocks import Clocks, compare, compare_once
+from dkronpy.api.base.context import Cluster, Services
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.cluster.config import Backend, Settings
+from dkronpy.cluster.election import election as election_connections
+from dkronpy.cluster.election.claims import Claims
+from dkronpy.cluster.election.clocks import Clocks, compare, compare_once
+from dkronpy.cluster.gossip.gossip import Gossip
+from dkronpy.cluster.leader.failure_log import FailureLog
+from dkronpy.cluster.leader.maintenance import AuditKeeper, index_outputs, output_limit, prune
+from dkronpy.cluster.leader.resources import Holder, Resources
+from dkronpy.cluster.leader.term import LeaderTerm
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.metrics.gauges import ClusterGauges
+from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.replication import survey
+from dkronpy.cluster.replication.files import ReplicationError, Stage
+from dkronpy.cluster.replication.gauges import StoreGauges
+from dkronpy.cluster.replication.history import history as replicated
+from dkronpy.cluster.replication.other_keys import OtherKeys
+from dkronpy.cluster.replication.server import Neighbours, Replication
+from dkronpy.cluster.replication.situation import Situation, introduction
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.core.model.faults import Faults, StartError
+from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.model.records import Epoch
 from dkronpy.features.feature import Feature, Host
-from dkronpy.gossip.gossip import Gossip
-from dkronpy.history.contract import History, HistoryError
-from dkronpy.leader.failure_log import FailureLog
-from dkronpy.leader.resources import Holder, Resources
-from dkronpy.leader.term import LeaderTerm
-from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
-from dkronpy.metrics import Metrics
-from dkronpy.metrics.gauges import ClusterGauges
-from dkronpy.model.faults import Faults, StartError
-from dkronpy.model.member import Member, with_limits
-from dkronpy.model.records import Epoch
-from dkronpy.node.node import Node
-from dkronpy.replication import survey
-from dkronpy.replication.files import ReplicationError, Stage
-from dkronpy.replication.gauges import StoreGauges
-from dkronpy.replication.history import history as replicated
-from dkronpy.replication.other_keys import OtherKeys
-from dkronpy.replication.server import Neighbours, Replication
-from dkronpy.replication.situation import Situation, introduction
-from dkronpy.rpc.dialer import Dialer
-from dkronpy.rpc.tls import Handler
-from dkronpy.store.contract import StoreError
-from dkronpy.store.monitored import MonitoredStore
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.storage.store.contract import StoreError
+from dkronpy.storage.store.monitored import MonitoredStore
 
 COMPARING = 1.0
 """Seconds that other servers have to answer a comparison of clocks before this one decides anything."""

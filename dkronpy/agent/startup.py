@@ -14,19 +14,19 @@ from pathlib import Path
 from typing import IO, Final, Protocol
 
 from dkronpy import __version__
-from dkronpy.config import Address, Settings
-from dkronpy.config.settings import GOSSIP_PORT
-from dkronpy.discovery.providers import Endpoint
-from dkronpy.discovery.search import ProviderSearch, announce
-from dkronpy.gossip.profile import pauses
-from dkronpy.gossip.serf.members import TagsError, encode_tags
-from dkronpy.metrics.statsd import Statsd
-from dkronpy.model.faults import StartError
-from dkronpy.model.member import EXECUTORS, Member
-from dkronpy.model.units import SECOND
-from dkronpy.net.hosts import join_host_port
-from dkronpy.net.sockets import bound
-from dkronpy.tasks import needed
+from dkronpy.cluster.config import Address, Settings
+from dkronpy.cluster.config.settings import GOSSIP_PORT
+from dkronpy.cluster.discovery.providers import Endpoint
+from dkronpy.cluster.discovery.search import ProviderSearch, announce
+from dkronpy.cluster.gossip.profile import pauses
+from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
+from dkronpy.cluster.metrics.statsd import Statsd
+from dkronpy.core.model.faults import StartError
+from dkronpy.core.model.nodes.member import EXECUTORS, Member
+from dkronpy.core.values.units import SECOND
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.net.sockets import bound
+from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
 

@@ -11,16 +11,16 @@ from collections.abc import Callable, Collection, MutableMapping, Sequence
 from pathlib import Path
 from typing import Final, TypeVar
 
-from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.execution import Execution, State, Trigger, execution_id
-from dkronpy.model.explanation import why
-from dkronpy.model.faults import Faults
-from dkronpy.model.order import ExecutionStatus
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND, show_span
-from dkronpy.planning.run import UNDEFINED
-from dkronpy.threads import Threads
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.core.model.faults import Faults
+from dkronpy.core.model.nodes.order import ExecutionStatus
+from dkronpy.core.model.runs.execution import Execution, State, Trigger, execution_id
+from dkronpy.core.model.runs.explanation import why
+from dkronpy.core.planner.run import UNDEFINED
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND, show_span
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 

@@ -9,19 +9,19 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from dkronpy.config import Backend, Settings
-from dkronpy.history.contract import History, HistoryError, OutputLimit, everything
-from dkronpy.history.options import HistoryOptions
-from dkronpy.model.faults import StartError
-from dkronpy.replication.files import DataDirectory, Membership, ReplicationError, Stage
+from dkronpy.cluster.config import Backend, Settings
+from dkronpy.cluster.replication.files import DataDirectory, Membership, ReplicationError, Stage
+from dkronpy.core.model.faults import StartError
 from dkronpy.runner.spool import replace_file
-from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions
+from dkronpy.storage.history.contract import History, HistoryError, OutputLimit, everything
+from dkronpy.storage.history.options import HistoryOptions
+from dkronpy.storage.store.contract import Store, StoreAccess, StoreError, StoreOptions
 
 # ---- Making the ones that the settings name.
 #
-# Each store is a folder in `dkronpy/store`, named after its `--backend`. Its `store.py` has a function
-# `create(options)`. Each kind of history is a folder in `dkronpy/history`, named after its extra. Its `history.py` has
-# the same function.
+# Each store is a folder in `dkronpy/storage/store`, named after its `--backend`. Its `store.py` has a function
+# `create(options)`. Each kind of history is a folder in `dkronpy/storage/history`, named after its extra. Its
+# `history.py` has the same function.
 
 
 def _imported(module: str, what: str, extra: str) -> Any:
@@ -36,7 +36,7 @@ def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
     backend, directory = settings.backend, DataDirectory(settings.data_dir)
     if membership_of(settings).stage is Stage.MEMBER:
-        return import_module("dkronpy.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
+        return import_module("dkronpy.storage.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
     options = StoreOptions(
         directory.store,
         StoreAccess(
@@ -51,7 +51,7 @@ def make_store(settings: Settings) -> Store:
         ),
     )
     try:
-        return _imported(f"dkronpy.store.{backend}.store", f"backend {backend}", backend).create(options)
+        return _imported(f"dkronpy.storage.store.{backend}.store", f"backend {backend}", backend).create(options)
     except ValueError as error:
         raise StartError(f"backend-machine: {error}") from error
 
@@ -90,7 +90,7 @@ def make_history(
         password_file=settings.history_password_file,
     )
     try:
-        return _imported(f"dkronpy.history.{kind}.history", f"a history in {kind}", kind).create(options)
+        return _imported(f"dkronpy.storage.history.{kind}.history", f"a history in {kind}", kind).create(options)
     except ValueError as error:
         raise StartError(f"history: {error}") from error
 

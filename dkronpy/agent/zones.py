@@ -8,14 +8,14 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.catalog.cluster_zone import ClusterZones
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.cluster_zone import TAG
-from dkronpy.model.member import Member
-from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.schedule.zone_names import is_same_clock, known_zone
-from dkronpy.schedule.zones import HOST_FILES, present_zone
-from dkronpy.store.contract import StoreError
+from dkronpy.core.model.cluster_zone import TAG
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.schedule import ScheduleError, local_zone
+from dkronpy.core.schedule.zone_names import is_same_clock, known_zone
+from dkronpy.core.schedule.zones import HOST_FILES, present_zone
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
+from dkronpy.storage.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 

@@ -7,46 +7,46 @@ from typing import Final, Protocol
 
 from aiohttp import web
 
-from dkronpy.api.access import Visibilities
-from dkronpy.api.accounts import PeopleRoutes, RoleRoutes, SessionRoutes, TokenRoutes
-from dkronpy.api.activity import ActivityRoutes, ChangeRoutes
-from dkronpy.api.admission import Admission
-from dkronpy.api.apply import ApplyRoutes
-from dkronpy.api.backfills import BackfillRoutes
-from dkronpy.api.calendars import CalendarRoutes
-from dkronpy.api.callers import Callers
-from dkronpy.api.cluster import ClusterRoutes, KeyringRoutes, SettingsRoutes
-from dkronpy.api.context import Context, Hooks, Services
-from dkronpy.api.execution_reader import ExecutionReader
-from dkronpy.api.executions import ExecutionRoutes
-from dkronpy.api.explain import ExplainRoutes
-from dkronpy.api.expvar import ExpvarRoutes
-from dkronpy.api.external_runs import PingRoutes, RecordRoutes
-from dkronpy.api.folders import FolderRoutes
-from dkronpy.api.graph import GraphRoutes
-from dkronpy.api.groups import GroupRoutes
-from dkronpy.api.history import HistoryRoutes, RetentionRoutes
-from dkronpy.api.imports import ImportRoutes
-from dkronpy.api.job_json import JobJson
-from dkronpy.api.job_search import JobSearchRoutes
-from dkronpy.api.jobs import JobRoutes
-from dkronpy.api.joining import JoiningRoutes
-from dkronpy.api.link_owners import LinkOwners
-from dkronpy.api.links import LinkRoutes
-from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
-from dkronpy.api.nodes import ExecutorRoutes, NodeRoutes
+from dkronpy.api.auth.accounts import PeopleRoutes, RoleRoutes, SessionRoutes, TokenRoutes
+from dkronpy.api.auth.callers import Callers
+from dkronpy.api.auth.link_owners import LinkOwners
+from dkronpy.api.auth.links import LinkRoutes
+from dkronpy.api.auth.middleware import Admission
+from dkronpy.api.auth.oidc.routes import SignInRoutes
+from dkronpy.api.auth.owner_check import OwnerUpkeep
+from dkronpy.api.base.access import Visibilities
+from dkronpy.api.base.context import Context, Hooks, Services
+from dkronpy.api.base.execution_reader import ExecutionReader
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.requests import MAX_BODY
+from dkronpy.api.base.streams import Streams
+from dkronpy.api.cluster.expvar import ExpvarRoutes
+from dkronpy.api.cluster.joining import JoiningRoutes
+from dkronpy.api.cluster.monitoring import HealthRoutes, MetricsRoutes
+from dkronpy.api.cluster.nodes import ExecutorRoutes, NodeRoutes
+from dkronpy.api.cluster.pause import PauseRoutes
+from dkronpy.api.cluster.routes import ClusterRoutes, KeyringRoutes, SettingsRoutes
+from dkronpy.api.cluster.servers import ServerRoutes
+from dkronpy.api.jobs.activity import ActivityRoutes, ChangeRoutes
+from dkronpy.api.jobs.apply import ApplyRoutes
+from dkronpy.api.jobs.calendars import CalendarRoutes
+from dkronpy.api.jobs.folders import FolderRoutes
+from dkronpy.api.jobs.graph import GraphRoutes
+from dkronpy.api.jobs.groups import GroupRoutes
+from dkronpy.api.jobs.restore import RestoreRoutes
+from dkronpy.api.jobs.routes import JobRoutes
+from dkronpy.api.jobs.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
+from dkronpy.api.jobs.search import JobSearchRoutes
+from dkronpy.api.jobs.secrets import SecretRoutes
 from dkronpy.api.openapi import DocumentRoutes
-from dkronpy.api.output import OutputRoutes
-from dkronpy.api.owner_upkeep import OwnerUpkeep
-from dkronpy.api.pause import PauseRoutes
-from dkronpy.api.requests import MAX_BODY
-from dkronpy.api.restore import RestoreRoutes
-from dkronpy.api.runs import RunRoutes, TriggerRoutes
-from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
-from dkronpy.api.secrets import SecretRoutes
-from dkronpy.api.servers import ServerRoutes
-from dkronpy.api.sign_in.routes import SignInRoutes
-from dkronpy.api.streams import Streams
+from dkronpy.api.runs.backfills import BackfillRoutes
+from dkronpy.api.runs.executions import ExecutionRoutes
+from dkronpy.api.runs.explain import ExplainRoutes
+from dkronpy.api.runs.external_runs import PingRoutes, RecordRoutes
+from dkronpy.api.runs.history import HistoryRoutes, RetentionRoutes
+from dkronpy.api.runs.imports import ImportRoutes
+from dkronpy.api.runs.output import OutputRoutes
+from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
 UPKEEP: Final = web.AppKey("upkeep", OwnerUpkeep)
 """The work that whoever serves the application runs beside it."""

@@ -10,10 +10,10 @@ from typing import Any, Final
 import yaml
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.model.access import Need
-from dkronpy.model.executors import known
-from dkronpy.model.options import Description, Option
+from dkronpy.api.base.access import needs
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.options.executors import known
+from dkronpy.core.options.options import Description, Option
 
 _PLACES: Final = (Path(__file__).with_name("openapi.yaml"), Path(__file__).parents[2] / "openapi.yaml")
 """The file's paths in an installed package and in a checkout."""

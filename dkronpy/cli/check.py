@@ -7,18 +7,18 @@ import argparse
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.context import CommandError, Context
-from dkronpy.cli.output import OutputError, plain
-from dkronpy.cli.parser import add_command, global_options, make_parser
-from dkronpy.cli.streams import discard_output, prepare_streams
+from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.output import OutputError, plain
+from dkronpy.cli.base.parser import add_command, global_options, make_parser
+from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
-from dkronpy.model.checks import CheckStatus, worst
-from dkronpy.model.units import SECOND, parse_duration, show_span
+from dkronpy.core.options.checks import CheckStatus, worst
+from dkronpy.core.values.units import SECOND, parse_duration, show_span
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.cli.parser import Subcommands
+    from dkronpy.cli.base.parser import Subcommands
 
 _ABOUT: Final = "check a job's last result and its age, or the cluster, as a Nagios plugin"
 _MORE: Final = """\

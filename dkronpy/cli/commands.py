@@ -7,66 +7,70 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.parser import EXITS, add_command, add_subcommands, global_options, make_parser
+from dkronpy.cli.base.parser import EXITS, add_command, add_subcommands, global_options, make_parser
 from dkronpy.cli.tools import version_text
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Sequence
 
-    from dkronpy.cli.context import Context
-    from dkronpy.cli.parser import Parser
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Parser
 
 SECTIONS: Final = {
     "jobs": {
-        "job": "jobs",
-        "apply": "apply",
-        "whatif": "whatif",
-        "schedule": "schedules",
-        "group": "groups",
-        "calendar": "calendars",
-        "secret": "secrets",
-        "executor": "executors",
-        "config": "config",
+        "job": "jobs.commands",
+        "apply": "jobs.apply",
+        "whatif": "jobs.whatif",
+        "schedule": "jobs.schedules",
+        "group": "jobs.groups",
+        "calendar": "jobs.calendars",
+        "secret": "jobs.secrets",
+        "executor": "jobs.executors",
+        "config": "jobs.config",
     },
     "runs": {
-        "execution": "executions",
-        "run": "executions",
-        "trigger": "triggers",
-        "backfill": "backfills",
-        "link": "links",
-        "record": "record",
+        "execution": "runs.executions",
+        "run": "runs.executions",
+        "trigger": "runs.triggers",
+        "backfill": "runs.backfills",
+        "link": "runs.links",
+        "record": "record.help",
     },
-    "notifications": {"channel": "channels", "notification": "notifications", "silence": "silences"},
-    "access": {"role": "roles", "token": "tokens", "session": "sessions", "whoami": "sessions"},
+    "notifications": {
+        "channel": "alerts.channels",
+        "notification": "alerts.notifications",
+        "silence": "alerts.silences",
+    },
+    "access": {"role": "auth.roles", "token": "auth.tokens", "session": "auth.sessions", "whoami": "auth.sessions"},
     "the cluster": {
-        "agent": "agent",
-        "status": "cluster",
-        "watch": "watch",
-        "activity": "activity",
-        "members": "cluster",
-        "cluster": "servers",
-        "node": "nodes",
-        "leave": "cluster",
-        "drill": "drill",
-        "pause": "cluster",
-        "unpause": "cluster",
-        "standby": "standby",
-        "settings": "settings",
-        "raft": "cluster",
-        "keyring": "keyring",
+        "agent": "cluster.agent",
+        "status": "cluster.commands",
+        "watch": "cluster.watch",
+        "activity": "cluster.activity",
+        "members": "cluster.commands",
+        "cluster": "cluster.servers",
+        "node": "cluster.nodes",
+        "leave": "cluster.commands",
+        "drill": "cluster.drill",
+        "pause": "cluster.commands",
+        "unpause": "cluster.commands",
+        "standby": "cluster.standby",
+        "settings": "cluster.settings",
+        "raft": "cluster.commands",
+        "keyring": "cluster.keyring",
         "keygen": "tools",
     },
     "data": {
-        "import": "imports",
-        "compare": "compare",
-        "take": "switches",
-        "give-back": "switches",
-        "backup": "backup",
-        "restore": "backup",
-        "replay": "replay",
-        "report": "report",
-        "exporter": "exporter",
+        "import": "migration.imports",
+        "compare": "migration.compare",
+        "take": "migration.switches",
+        "give-back": "migration.switches",
+        "backup": "cluster.backup",
+        "restore": "cluster.backup",
+        "replay": "cluster.replay",
+        "report": "runs.report",
+        "exporter": "cluster.exporter",
     },
     "tools": {
         "check": "check",
@@ -78,8 +82,19 @@ SECTIONS: Final = {
 }
 """The modules of all commands, as `dkron --help` groups them."""
 _MODULES: Final = {name: module for section in SECTIONS.values() for name, module in section.items()}
-_IN_JOB: Final = ("create", "edit", "triggers", "logs", "apply", "backfills", "graph", "pings", "shadows", "silences")
-"""The modules of the commands of `dkron job` that are not in `jobs`."""
+_IN_JOB: Final = (
+    "jobs.create",
+    "jobs.edit",
+    "runs.triggers",
+    "runs.logs",
+    "jobs.apply",
+    "runs.backfills",
+    "jobs.graph",
+    "jobs.pings",
+    "jobs.shadows",
+    "alerts.silences",
+)
+"""The modules of the commands of `dkron job` that are not in `jobs.commands`."""
 
 
 def build_parser(name: str = "", subcommand: str = "", *_: str) -> Parser:

@@ -6,14 +6,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.context import Exit
-from dkronpy.cli.parser import add_command
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.parser import add_command
 
 if TYPE_CHECKING:
     from argparse import Namespace
 
-    from dkronpy.cli.context import Context
-    from dkronpy.cli.parser import Subcommands
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
 
 SHELLS: Final = ("bash", "zsh", "fish")
 

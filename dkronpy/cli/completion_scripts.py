@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from dkronpy.cli.parser import Parser
+    from dkronpy.cli.base.parser import Parser
 
 # ---- What shells need to know about the command line: all commands, their options and their values.
 

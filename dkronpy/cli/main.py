@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.output import OutputError, plain
+from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, words
-from dkronpy.cli.context import CommandError, Context, Exit
-from dkronpy.cli.output import OutputError, plain
-from dkronpy.cli.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             except UnicodeEncodeError as error:
                 code = _print(_unfit(error), (), Exit.FAILED)
             except ValueError as error:
-                from dkronpy.schedule import ScheduleError  # slow to load
+                from dkronpy.core.schedule import ScheduleError  # slow to load
 
                 if not isinstance(error, ScheduleError):
                     raise

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.context import Exit
-from dkronpy.cli.parser import add_command
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.parser import add_command
 
 if TYPE_CHECKING:
     from argparse import Namespace
 
-    from dkronpy.cli.context import Context
-    from dkronpy.cli.parser import Subcommands
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
 
 _BANNER = """\
 dkronpy {version}, Python {python}, server {url}

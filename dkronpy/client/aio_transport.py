@@ -12,7 +12,7 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 from dkronpy.client.tls import context
 from dkronpy.client.transport import EventParser, check, checked_url, headers_for, unreachable
 from dkronpy.client.values import Unreachable
-from dkronpy.tls.outgoing import renewed_context
+from dkronpy.util.tls.outgoing import renewed_context
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Mapping, Sequence

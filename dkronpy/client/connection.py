@@ -7,7 +7,7 @@ import io
 import socket
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.net.hosts import join_host_port
+from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -81,7 +81,7 @@ class Connection:
         if self._tls is None:
             return connected
         from dkronpy.client.tls import context
-        from dkronpy.tls.outgoing import client_context
+        from dkronpy.util.tls.outgoing import client_context
 
         try:
             tls = context(self._name, self._tls, client_context)

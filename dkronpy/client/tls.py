@@ -7,7 +7,7 @@ import ssl
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.client.values import Unreachable, Untrusted
-from dkronpy.tls.outgoing import TlsFiles, UnusableFile
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile
 
 if TYPE_CHECKING:
     from collections.abc import Callable

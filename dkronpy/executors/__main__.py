@@ -14,12 +14,12 @@ from typing import cast
 
 import msgspec
 
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.values.environment import filled
+from dkronpy.core.values.times import epoch_text
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.found import AnyExecutor, find, read
-from dkronpy.model.environment import filled
-from dkronpy.model.execution import execution_id
-from dkronpy.model.order import Order
-from dkronpy.model.times import epoch_text
 from dkronpy.plugins.found import BrokenError
 
 NOT_FOUND = 127

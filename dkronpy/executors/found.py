@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 
+from dkronpy.core.options import executors
+from dkronpy.core.options.container_commands import with_script
+from dkronpy.core.options.options import Description
 from dkronpy.executors.contract import Executor, ExecutorOptions
-from dkronpy.model import executors
-from dkronpy.model.container_commands import with_script
-from dkronpy.model.options import Description
 from dkronpy.plugins.found import EXECUTORS, BrokenError, load, load_class, offered, package, report
 from dkronpy.plugins.options import describe, read_options
 

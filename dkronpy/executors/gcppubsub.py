@@ -13,13 +13,13 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
-from dkronpy.model.environment import secrets_in
-from dkronpy.net.proxies import by_proxy
 from dkronpy.plugins.options import Duration, Secret
 from dkronpy.runner.http_progress import unconnected
-from dkronpy.tls.outgoing import https_context
+from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.tls.outgoing import https_context
 
 if TYPE_CHECKING:
     from gcloud.aio.pubsub import PublisherClient, PubsubMessage

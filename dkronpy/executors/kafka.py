@@ -11,9 +11,9 @@ import msgspec
 
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
-from dkronpy.net.hosts import join_host_port
 from dkronpy.plugins.options import Secret
-from dkronpy.tls.outgoing import reason
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.tls.outgoing import reason
 
 if TYPE_CHECKING:
     from aiokafka import AIOKafkaProducer

@@ -10,9 +10,9 @@ from urllib.parse import unquote, urlsplit
 
 import msgspec
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
-from dkronpy.model.environment import secrets_in
 from dkronpy.plugins.options import Secret
 
 if TYPE_CHECKING:

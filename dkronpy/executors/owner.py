@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import NamedTuple
 
-from dkronpy.runner.process import MARK, find_main_process
+from dkronpy.runner.system.process import MARK, find_main_process
 
 
 class Owner(NamedTuple):

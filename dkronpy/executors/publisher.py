@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Failed, O
-from dkronpy.model.environment import secrets_in
-from dkronpy.model.units import SECOND, format_duration
 from dkronpy.plugins.options import Duration
-from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context, reason
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context, reason
 
 log = logging.getLogger(__name__)
 

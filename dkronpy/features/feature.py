@@ -8,21 +8,21 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, TypeVar
 
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context, Hooks
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.kinds import AnyKind
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import WriteHooks
-from dkronpy.config import Settings
-from dkronpy.history.contract import History
-from dkronpy.leader.resources import Holder, Term, TermTask
-from dkronpy.metrics import Metrics
-from dkronpy.model.faults import Faults, HealthCheck, HealthChecks
-from dkronpy.model.member import Member
-from dkronpy.rpc.channel import Keys
-from dkronpy.rpc.dialer import Dialer
-from dkronpy.rpc.tls import Handler
-from dkronpy.store.contract import Store
+from dkronpy.api.base.context import Context, Hooks
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.leader.resources import Holder, Term, TermTask
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.core.model.faults import Faults, HealthCheck, HealthChecks
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.kinds import AnyKind
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writing import WriteHooks
+from dkronpy.storage.history.contract import History
+from dkronpy.storage.store.contract import Store
 
 
 class Feature:

@@ -18,8 +18,8 @@ from typing import Annotated, Any, Final, Literal, TypeAlias, TypeVar, cast, get
 
 import msgspec
 
-from dkronpy.model.options import Description, Option, OptionType
-from dkronpy.model.units import SECOND, format_duration, format_size
+from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.values.units import SECOND, format_duration, format_size
 
 Duration: TypeAlias = Annotated[float, OptionType.DURATION]
 """Seconds; written as a duration such as 10m."""

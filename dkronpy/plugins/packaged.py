@@ -7,8 +7,8 @@ from functools import partial
 from importlib.metadata import EntryPoint
 from typing import Any, Final, NamedTuple
 
-from dkronpy.model import processors
-from dkronpy.model.processors import READERS, Packaged, Problems
+from dkronpy.core.options import processors
+from dkronpy.core.options.processors import READERS, Packaged, Problems
 from dkronpy.plugins.contract import Notifier, Plugin, Processor
 from dkronpy.plugins.found import BrokenError, load, offered, package, report
 from dkronpy.plugins.options import Options, describe, read_options

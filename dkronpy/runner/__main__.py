@@ -19,14 +19,14 @@ import sys
 from pathlib import Path
 from typing import Final, TextIO
 
-from dkronpy.loops import Separated
-from dkronpy.runner import rights
 from dkronpy.runner.deaths import describe_exception, describe_exit, record_cause, runner_died
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
 from dkronpy.runner.shell import inherited, prove_start
 from dkronpy.runner.spool import Spool
+from dkronpy.runner.system import rights
 from dkronpy.runner.takeover import keep_spare, one_at_a_time, take_over
+from dkronpy.util.loops import Separated
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.runner.libc import memory_file
+from dkronpy.runner.system.libc import memory_file
 
 ROOT: Final = Path(__file__).parents[2]
 """The working directory in which Python finds this release."""

@@ -18,11 +18,11 @@ from urllib.parse import quote
 import msgspec
 import yaml
 
-from dkronpy.files.documents import parse_one
-from dkronpy.files.text import decoded
-from dkronpy.model.execution import execution_id
-from dkronpy.model.order import Key
-from dkronpy.runner.rights import as_owner
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.runner.system.rights import as_owner
+from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.text import decoded
 
 log = logging.getLogger(__name__)
 

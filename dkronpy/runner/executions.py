@@ -11,13 +11,13 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.common_cause import common_cause
-from dkronpy.model.execution import RECALLED, State
-from dkronpy.model.executors import HostedConfig, parse
-from dkronpy.model.http import HttpConfig
-from dkronpy.model.options import ConfigError
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.model.shell import ShellConfig
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
+from dkronpy.core.model.runs.common_cause import common_cause
+from dkronpy.core.model.runs.execution import RECALLED, State
+from dkronpy.core.options.executors import HostedConfig, parse
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.shell import ShellConfig
 from dkronpy.runner.deaths import describe_exception, recorded_cause, runner_died
 from dkronpy.runner.directories import Directories, read_return_data
 from dkronpy.runner.http import HttpClient, Outcome
@@ -35,14 +35,14 @@ from dkronpy.runner.journal import (
     Stopping,
 )
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
-from dkronpy.runner.process import boot_id
 from dkronpy.runner.protocol import KNOWN, UNWRITABLE
 from dkronpy.runner.secret_values import KEY, Mask, lock, with_secrets
 from dkronpy.runner.shell import as_command
 from dkronpy.runner.spool import INLINE, Spool, note_line, spool_name
 from dkronpy.runner.supervisor import Supervisor
+from dkronpy.runner.system.process import boot_id
+from dkronpy.runner.system.users import Login, log_in, needs_login
 from dkronpy.runner.takeover import Takeover, unacknowledged
-from dkronpy.runner.users import Login, log_in, needs_login
 
 log = logging.getLogger(__name__)
 

@@ -18,16 +18,16 @@ import aiohttp
 import msgspec
 from aiohttp.http import HttpProcessingError
 
-from dkronpy.files.text import Version, version_of
-from dkronpy.model.execution import State
-from dkronpy.model.go_pattern import Pattern
-from dkronpy.model.http import HttpConfig
-from dkronpy.model.units import format_duration
-from dkronpy.net.proxies import by_proxy
-from dkronpy.net.requests import LONGEST_HEADER, as_written, escaping
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.values.go_pattern import Pattern
+from dkronpy.core.values.units import format_duration
 from dkronpy.runner.http_progress import Progress, noted_socket, unconnected
-from dkronpy.threads import Threads
-from dkronpy.tls.outgoing import TlsFiles, client_context, https_context
+from dkronpy.util.files.text import Version, version_of
+from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.net.requests import LONGEST_HEADER, as_written, escaping
+from dkronpy.util.threads import Threads
+from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context
 
 log = logging.getLogger(__name__)
 

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Final
 import aiohttp
 from aiohttp import http_exceptions
 
-from dkronpy.net.hosts import join_host_port
-from dkronpy.net.proxies import proxy_problem
-from dkronpy.net.requests import LONGEST_HEADER
-from dkronpy.tls.outgoing import reason
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.net.proxies import proxy_problem
+from dkronpy.util.net.requests import LONGEST_HEADER
+from dkronpy.util.tls.outgoing import reason
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -26,10 +26,10 @@ from typing import BinaryIO, Final, TypeAlias
 
 import msgspec
 
-from dkronpy.model.execution import State, Usage
-from dkronpy.model.order import Ended, Key
-from dkronpy.runner.process import MainProcess
+from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.runner.spool import sync_directory
+from dkronpy.runner.system.process import MainProcess
 
 log = logging.getLogger(__name__)
 

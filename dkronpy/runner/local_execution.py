@@ -15,17 +15,17 @@ from dkronpy.runner.secret_values import Silence
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from dkronpy.model.execution import Usage
-    from dkronpy.model.http import HttpConfig
-    from dkronpy.model.options import ConfigError
-    from dkronpy.model.order import Ended, Key, Order
-    from dkronpy.model.shell import ShellConfig
+    from dkronpy.core.model.nodes.order import Ended, Key, Order
+    from dkronpy.core.model.runs.execution import Usage
+    from dkronpy.core.options.http import HttpConfig
+    from dkronpy.core.options.options import ConfigError
+    from dkronpy.core.options.shell import ShellConfig
     from dkronpy.runner.http import Outcome
     from dkronpy.runner.journal import Accepted, Record
-    from dkronpy.runner.process import MainProcess
     from dkronpy.runner.spool import SpoolOutput
+    from dkronpy.runner.system.process import MainProcess
+    from dkronpy.runner.system.users import Login
     from dkronpy.runner.takeover import ReplayedExecution
-    from dkronpy.runner.users import Login
 
 # ---- An execution that the runner holds, from its order until it is acknowledged.
 

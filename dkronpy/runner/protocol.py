@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, cast
 
 import msgspec
 
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.runner.slots import Slot
 
 log = logging.getLogger(__name__)

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Started
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Started
 from dkronpy.runner.deaths import describe_exception, record_cause
 from dkronpy.runner.executions import Executions
 from dkronpy.runner.protocol import (

@@ -13,13 +13,13 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.model.environment import filled, is_url_with_secrets, secrets_in
-from dkronpy.model.executors import HostedConfig
-from dkronpy.model.http import HttpConfig
-from dkronpy.model.options import ConfigError, http_url
-from dkronpy.model.order import Order
-from dkronpy.model.shell import ShellConfig
-from dkronpy.net.requests import as_written
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.options.executors import HostedConfig
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.options import ConfigError, http_url
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.environment import filled, is_url_with_secrets, secrets_in
+from dkronpy.util.net.requests import as_written
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
 

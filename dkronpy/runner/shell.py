@@ -15,22 +15,23 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.model.execution import execution_id
-from dkronpy.model.executors import HostedConfig
-from dkronpy.model.order import Order
-from dkronpy.model.shell import ShellConfig
-from dkronpy.model.times import epoch_text
-from dkronpy.runner import command, process
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.options.executors import HostedConfig
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.times import epoch_text
+from dkronpy.runner import command
 from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.deaths import describe_exception
 from dkronpy.runner.directories import Directories
-from dkronpy.runner.libc import memory_file
-from dkronpy.runner.mounts import Mounts, leads_to
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.secret_values import KEY
 from dkronpy.runner.spool import SpoolOutput
-from dkronpy.runner.users import Login
+from dkronpy.runner.system import process
+from dkronpy.runner.system.libc import memory_file
+from dkronpy.runner.system.mounts import Mounts, leads_to
+from dkronpy.runner.system.users import Login
 
 # ---- The environment variables of a job's process.
 #

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.model.output_marks import OutputMarks
+from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.directories import OutputFile
 from dkronpy.runner.secret_values import Mask
 from dkronpy.runner.slots import slots
 
 if TYPE_CHECKING:
-    from dkronpy.model.order import Key
+    from dkronpy.core.model.nodes.order import Key
 
 log = logging.getLogger(__name__)
 

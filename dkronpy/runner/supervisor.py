@@ -14,21 +14,21 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Order
-from dkronpy.model.shell import ShellConfig
-from dkronpy.model.units import SECOND, format_duration
-from dkronpy.runner import process
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.deaths import describe_exception, runner_died, signal_name
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
-from dkronpy.runner.process import Readers
 from dkronpy.runner.secret_values import KEY, unlocked
 from dkronpy.runner.shell import Launcher
-from dkronpy.runner.users import Login
-from dkronpy.runner.watch import ProcessWatch
+from dkronpy.runner.system import process
+from dkronpy.runner.system.process import Readers
+from dkronpy.runner.system.users import Login
+from dkronpy.runner.system.watch import ProcessWatch
 
 log = logging.getLogger(__name__)
 

@@ -12,8 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Order
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import State
 from dkronpy.runner import journal
 from dkronpy.runner.journal import ROOM_FOR_END, Accepted, Acked, Finished, Journal, Memory, Opened, Record, Remembered
 from dkronpy.runner.protocol import TOLD_TO_END, Connection

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.conftest import FULL
 from tests.support.machine import measured
 from tests.support.processes import Agent, Sent, Witness

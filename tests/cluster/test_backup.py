@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.backup.file import Run, read
-from dkronpy.model.execution import RECALLED
+from dkronpy.core.model.runs.execution import RECALLED
+from dkronpy.storage.backup.file import Run, read
 from tests.conftest import sample
 from tests.support.etcd import Etcd
 from tests.support.forked import dkron

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.processes import SECOND, Agent
 from tests.support.waiting import until
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.processes import Agent, Witness, fire_second
 from tests.support.waiting import assert_soon, until
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.tls import port
+from dkronpy.util.tls import port
 from tests.support.certificates import make_certificates
 from tests.support.hanging import Outside, own_mounts
 from tests.support.processes import HOST, Agent

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.support import forked
 from tests.support.fake_api import Answer, Request, serving
 from tests.support.processes import HOST, SECOND, Agent, Witness

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.support import forked
 from tests.support.processes import SECOND
 from tests.support.releases import FIRST_SERVER, RELEASES, metric_names, recorded_cluster

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.planning import results
-from dkronpy.replay.findings import Topic
-from dkronpy.replay.period import replay
-from dkronpy.replay.recording import NEVER
-from dkronpy.replay.servers import from_api
+from dkronpy.core.planner import results
+from dkronpy.features.replay.findings import Topic
+from dkronpy.features.replay.period import replay
+from dkronpy.features.replay.recording import NEVER
+from dkronpy.features.replay.servers import from_api
 from tests.cluster.test_backup import dkron
 from tests.support.processes import Agent
 from tests.support.waiting import until

@@ -8,7 +8,7 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.conftest import FULL
 from tests.support.processes import SECOND, Agent, Witness, fire_second, lateness
 from tests.support.waiting import until

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support import dkron_directory as dkron
 from tests.support.processes import HOST, SECOND, Agent, Witness
 from tests.support.serf import serf_agent

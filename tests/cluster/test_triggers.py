@@ -7,7 +7,7 @@ import signal
 import time
 from pathlib import Path
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.processes import Agent, Witness
 from tests.support.waiting import until
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.support.processes import SECOND, Agent, Witness
 from tests.support.waiting import until
 from tests.support.wall_clock import RIGHT, WallClock

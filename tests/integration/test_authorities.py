@@ -11,18 +11,18 @@ import aiohttp.connector
 import pytest
 from aiohttp import web
 
-from dkronpy.api.auth import HttpsFiles
-from dkronpy.api.sign_in import provider
-from dkronpy.discovery.rest import fetch
+from dkronpy.api.auth.oidc import provider
+from dkronpy.api.auth.origin import HttpsFiles
+from dkronpy.cluster.discovery.rest import fetch
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.http import parse_http
 from dkronpy.executors import Context
 from dkronpy.executors.docker.engine import Engine
 from dkronpy.executors.docker.options import find_address
 from dkronpy.executors.found import find, read
-from dkronpy.model.execution import State
-from dkronpy.model.http import parse_http
-from dkronpy.notify.http import send
+from dkronpy.features.alerts.messages.http import send
 from dkronpy.runner.http import HttpClient
-from dkronpy.tls.outgoing import TlsFiles, client_context, https_context, renewed_context
+from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context, renewed_context
 from tests.support.brokers import Nats
 from tests.support.certificates import Authority
 from tests.support.mail_server import mail_server, server_tls

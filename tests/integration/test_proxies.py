@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.heartbeat import call_monitor
-from dkronpy.api.sign_in import provider
-from dkronpy.model.execution import State
-from dkronpy.notify.http import NotSent, send
+from dkronpy.api.auth.oidc import provider
+from dkronpy.core.model.runs.execution import State
+from dkronpy.features.alerts.messages.http import NotSent, send
+from dkronpy.features.alerts.watchdog.heartbeat import call_monitor
 from tests.integration.runner.test_http_failures import failure, get, redirect
 from tests.support.processes import free_port
 from tests.support.raw_server import RawServer, raw_server, stall
@@ -61,7 +61,7 @@ async def sign_in(url: str) -> None:
 async def heartbeat(url: str) -> None:
     asked: asyncio.Queue[None] = asyncio.Queue()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("dkronpy.agent.watchdog.heartbeat.HEARTBEAT_INTERVAL", 0)
+        patch.setattr("dkronpy.features.alerts.watchdog.heartbeat.HEARTBEAT_INTERVAL", 0)
         task = asyncio.create_task(call_monitor(url, lambda: asked.put_nowait(None) or True))
         for _ in range(2):  # before and after a call
             await asked.get()

@@ -5,9 +5,9 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
-from dkronpy.agent.watchdog.heartbeat import _call
-from dkronpy.model.execution import State
-from dkronpy.notify.http import send
+from dkronpy.core.model.runs.execution import State
+from dkronpy.features.alerts.messages.http import send
+from dkronpy.features.alerts.watchdog.heartbeat import _call
 from tests.integration.runner.test_http_failures import get, redirect
 from tests.support.raw_server import OK, raw_server
 

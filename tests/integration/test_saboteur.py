@@ -10,7 +10,7 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from dkronpy.agent import saboteur
+from dkronpy.features.drill import saboteur
 from tests.support.waiting import until
 
 AGENT = """

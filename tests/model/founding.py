@@ -17,12 +17,12 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from dkronpy.model.member import Member
-from dkronpy.model.store_id import TAG, StoreId, why_refuse
-from dkronpy.replication import advice, rules
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.files import Membership, Stage
-from dkronpy.replication.rules import EtcdState, Progress, Standing
+from dkronpy.cluster.replication import advice, rules
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Membership, Stage
+from dkronpy.cluster.replication.rules import EtcdState, Progress, Standing
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.store_id import TAG, StoreId, why_refuse
 from tests.model.checker import Model, Next
 
 Steps: TypeAlias = "Iterator[Next[Site]]"

@@ -14,37 +14,46 @@ from typing import Any
 import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.moves import MoveWriteHooks
-from dkronpy.catalog.saved_views import SavedViews
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.silences import Silences
-from dkronpy.catalog.standby import DeletionMarks, Pairings, bulletin, pairing_of
-from dkronpy.config import Settings
-from dkronpy.election.claims import claim
-from dkronpy.leader.alert_task import AlertTask
-from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.failure_log import FailureLog
-from dkronpy.leader.leader import Leader
-from dkronpy.leader.resources import Resources
-from dkronpy.leader.standby import StandbyHolder
-from dkronpy.leader.term import take_over
-from dkronpy.metrics import Metrics
-from dkronpy.model.execution import State
-from dkronpy.model.member import Member
-from dkronpy.model.notification import Notification
-from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Orders, ResultsStored, Started, ToNode
-from dkronpy.model.standby import Bulletin, Inquiry, Promotion
-from dkronpy.model.units import SECOND
-from dkronpy.planning.oncall.outbox import Delivery
-from dkronpy.reports.reporter import Reporter
-from dkronpy.standby.copier import Copier
-from dkronpy.standby.liaison import Liaison
-from dkronpy.standby.rules import Setback
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.election.claims import claim
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.failure_log import FailureLog
+from dkronpy.cluster.leader.leader import Leader
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.term import take_over
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.order import (
+    Ended,
+    ExecutionStatus,
+    Inventory,
+    Key,
+    Orders,
+    ResultsStored,
+    Started,
+    ToNode,
+)
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.state.outbox import Delivery
+from dkronpy.features.alerts.store.alarms import Alarms
+from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.store.silences import Silences
+from dkronpy.features.alerts.task import AlertTask
+from dkronpy.features.dashboard.store import SavedViews
+from dkronpy.features.migration.store.moves import MoveWriteHooks
+from dkronpy.features.reports.reporter import Reporter
+from dkronpy.features.standby.copier import Copier
+from dkronpy.features.standby.holder import StandbyHolder
+from dkronpy.features.standby.liaison import Liaison
+from dkronpy.features.standby.model import Bulletin, Inquiry, Promotion
+from dkronpy.features.standby.rules import Setback
+from dkronpy.features.standby.store import DeletionMarks, Pairings, bulletin, pairing_of
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.secrets import Sealing
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 

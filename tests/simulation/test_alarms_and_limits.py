@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.outage import Problem
-from dkronpy.model.units import MINUTE
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.values.units import MINUTE
 from tests.simulation.test_on_call import OnCall
 
 

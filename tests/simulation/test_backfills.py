@@ -7,10 +7,10 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Execution, State, Trigger
-from dkronpy.model.job import Concurrency, Job, ScheduleEntry
-from dkronpy.model.records import Backfill, BackfillPolicy
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Concurrency, Job, ScheduleEntry
+from dkronpy.core.model.records import Backfill, BackfillPolicy
+from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_dependents import OneFault
 from tests.simulation.test_run_queue import Watched, in_flight

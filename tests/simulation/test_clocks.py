@@ -7,10 +7,10 @@ from unittest.mock import patch
 
 import pytest
 
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning.exclusions import pack, unpack
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.planner.timing.exclusions import pack, unpack
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import run
 from tests.simulation.world import World

@@ -8,13 +8,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Declined, Execution, State
-from dkronpy.model.job import Job, JobStatus, Retry, RetryTarget
-from dkronpy.model.order import Ended, Key
-from dkronpy.model.units import SECOND
-from dkronpy.planning.plan import plan
-from dkronpy.planning.start_failures import IN_A_ROW, PASSED_OVER, REMEMBERED
-from dkronpy.planning.step import Step
+from dkronpy.core.model.job import Job, JobStatus, Retry, RetryTarget
+from dkronpy.core.model.nodes.order import Ended, Key
+from dkronpy.core.model.runs.execution import Declined, Execution, State
+from dkronpy.core.planner.placement.start_failures import IN_A_ROW, PASSED_OVER, REMEMBERED
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.test_scheduling import check, quiet, run
@@ -228,7 +228,7 @@ def test_a_declined_order_is_not_repeated_while_its_report_waits() -> None:
     world.full = set()
     world.set_runner(report.key[3], works=True)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("dkronpy.planning.plan.apply_results", lambda *_: None)
+        patch.setattr("dkronpy.core.planner.plan.apply_results", lambda *_: None)
         world.board.inbox.ended.append(report)
         assert plan(world.board, world.now, 100) is None
     world.advance(3 * SECOND)

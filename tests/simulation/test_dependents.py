@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import quiet, run
 from tests.simulation.world import World

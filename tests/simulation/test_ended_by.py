@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import Concurrency, Job
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 

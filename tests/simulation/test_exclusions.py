@@ -6,12 +6,12 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.job import Catchup, CatchupPolicy, Job, ScheduleEntry
-from dkronpy.model.units import SECOND
-from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.fires import compiled, next_fire
+from dkronpy.core.model.calendar import Blackout, Calendar
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, ScheduleEntry
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 START = 1_800_000_000

@@ -9,11 +9,11 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.external_runs import HostReport
-from dkronpy.model.job import Job, JobStatus
-from dkronpy.model.outage import Problem
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Job, JobStatus
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import owed, run
 from tests.simulation.world import World

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import Job, JobStatus
-from dkronpy.model.records import ImportedRuns
-from dkronpy.model.units import SECOND
-from dkronpy.planning.counters import uncounted
-from dkronpy.planning.targeting import automatic
-from dkronpy.planning.triggers import AT_ONCE, requests
+from dkronpy.core.model.job import Job, JobStatus
+from dkronpy.core.model.records import ImportedRuns
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.counters import uncounted
+from dkronpy.core.planner.placement.targeting import automatic
+from dkronpy.core.planner.triggers import AT_ONCE, requests
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.world import World
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.job import Job, Retry, RetryTarget
-from dkronpy.model.notification import Alarm
-from dkronpy.model.order import Ended
-from dkronpy.model.parameter import Parameter
-from dkronpy.model.units import SECOND
-from dkronpy.planning.plan import plan
-from dkronpy.planning.run import MAX_EXECUTIONS
+from dkronpy.core.model.job import Job, Retry, RetryTarget
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.parameter import Parameter
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.run import MAX_EXECUTIONS
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.model.notification import Alarm
 from tests.conftest import seeds
 from tests.simulation.world import SimulatedNode, World
 

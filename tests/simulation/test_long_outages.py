@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.model.execution import State, Trigger
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
+from dkronpy.core.model.runs.execution import State, Trigger
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 DAY = 86400 * SECOND

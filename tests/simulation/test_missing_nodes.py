@@ -7,14 +7,14 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, JobStatus, Retry, RetryTarget
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.units import SECOND
-from dkronpy.planning.board import Board
-from dkronpy.planning.missing_nodes import MAX_AWAITING
-from dkronpy.planning.plan import plan
-from dkronpy.planning.step import Step
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, JobStatus, Retry, RetryTarget
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.planner.board import Board
+from dkronpy.core.planner.missing_nodes import MAX_AWAITING
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import check, quiet, run
 from tests.simulation.world import SimulatedNode, World

@@ -7,11 +7,11 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.channel import Rule
-from dkronpy.model.job import Concurrency, Job, JobStatus
-from dkronpy.model.outage import Event, Notify, Problem
-from dkronpy.model.units import HOUR, MINUTE, SECOND
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Concurrency, Job, JobStatus
+from dkronpy.core.model.outage import Event, Notify, Problem
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.model.channel import Rule
 from tests.conftest import seeds
 from tests.simulation.watched import Watched
 

@@ -8,14 +8,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.execution import State
-from dkronpy.model.job import Catchup, CatchupPolicy, Job
-from dkronpy.model.notification import Subject
-from dkronpy.model.order import Ended
-from dkronpy.model.outage import Escalation, Notify, Occasion, Urgency
-from dkronpy.model.told import Told
-from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.core.model.alert_state import Told
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.outage import Escalation, Notify, Occasion, Urgency
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.model.notification import Subject
 from tests.conftest import seeds
 from tests.simulation.watched import Watched
 

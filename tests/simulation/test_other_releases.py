@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 

@@ -7,12 +7,12 @@ from typing import Any, cast
 
 import pytest
 
-from dkronpy.agent.watchdog import overdue_fires
-from dkronpy.agent.watchdog.overdue_fires import OverdueFires
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.history.contract import Query, Slice
-from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
+from dkronpy.core.model.calendar import Blackout, Calendar
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job
+from dkronpy.features.alerts.watchdog import overdue_fires
+from dkronpy.features.alerts.watchdog.overdue_fires import OverdueFires
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.history.contract import Query, Slice
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
 

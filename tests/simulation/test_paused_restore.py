@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.job import Catchup, Concurrency, Job, Retry
-from dkronpy.model.records import Pause
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Catchup, Concurrency, Job, Retry
+from dkronpy.core.model.records import Pause
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.values.units import SECOND
 from tests.simulation.test_missing_nodes import MINUTE, die_before_sending, waiting
 from tests.simulation.world import World
 

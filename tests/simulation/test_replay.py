@@ -8,20 +8,21 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.backup.file import Line
-from dkronpy.history.contract import Retention
-from dkronpy.model.dependency import Dependency
-from dkronpy.model.execution import Reason
-from dkronpy.model.job import Catchup, Concurrency, Job
-from dkronpy.model.records import Pause
-from dkronpy.model.units import SECOND
-from dkronpy.planning import dependents, exclusions, fires, queued, results, starting, triggers
-from dkronpy.planning.run import RunQueue
-from dkronpy.planning.switching import revisions, waiting_revision
-from dkronpy.replay.backups import from_backup
-from dkronpy.replay.findings import Findings, Gap, Topic
-from dkronpy.replay.period import replay
-from dkronpy.schedule import parse
+from dkronpy.core.model.dependency import Dependency
+from dkronpy.core.model.job import Catchup, Concurrency, Job
+from dkronpy.core.model.records import Pause
+from dkronpy.core.model.runs.execution import Reason
+from dkronpy.core.planner import dependents, queued, results, starting, triggers
+from dkronpy.core.planner.run import RunQueue
+from dkronpy.core.planner.timing import exclusions, fires
+from dkronpy.core.schedule import parse
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.switching import revisions, waiting_revision
+from dkronpy.features.replay.backups import from_backup
+from dkronpy.features.replay.findings import Findings, Gap, Topic
+from dkronpy.features.replay.period import replay
+from dkronpy.storage.backup.file import Line
+from dkronpy.storage.history.contract import Retention
 from tests.conftest import seeds
 from tests.simulation.world import World
 from tests.support.recorded import START, backup_of, eventful, pruned

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.job import Job, JobStatus, Retry, RetryTarget
-from dkronpy.model.limits import NO_LIMITS, Limits
-from dkronpy.model.outage import Problem
-from dkronpy.model.units import SECOND
-from dkronpy.planning.node_limits import MEETING
-from dkronpy.planning.step import Step
+from dkronpy.core.model.job import Job, JobStatus, Retry, RetryTarget
+from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.planner.placement.node_limits import MEETING
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.test_scheduling import check, quiet, run

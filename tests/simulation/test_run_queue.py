@@ -8,10 +8,10 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.job import Concurrency, Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning.queued import NEWEST_ONLY
+from dkronpy.core.model.job import Concurrency, Job
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.planner.queued import NEWEST_ONLY
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import check, quiet, run
 from tests.simulation.world import World

@@ -7,10 +7,10 @@ from collections import Counter, defaultdict
 import msgspec
 import pytest
 
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState, JobStatus, Retry
-from dkronpy.model.units import SECOND
-from dkronpy.planning.fires import compiled, next_fire
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState, JobStatus, Retry
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.planner.timing.fires import compiled, next_fire
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.world import World
 

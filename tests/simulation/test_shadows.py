@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
-from dkronpy.model.job import Catchup, Concurrency, Job, JobState
-from dkronpy.model.outage import Problem
+from dkronpy.core.model.job import Catchup, Concurrency, Job, JobState
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger
 from tests.conftest import seeds
 from tests.simulation.test_backfills import done, wanted
 from tests.simulation.test_notifications import HOUR, MINUTE, Watched

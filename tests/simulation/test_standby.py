@@ -12,21 +12,21 @@ import msgspec
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.kinds import Standby
-from dkronpy.catalog.standby import pairing_of, shared_kinds, shared_records
-from dkronpy.catalog.standby_kinds import DELETIONS
-from dkronpy.model.access import Level, Role
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.notification import Alarm
-from dkronpy.model.outage import Notify
-from dkronpy.model.records import Backfill, BackfillPolicy, TriggerRecord
-from dkronpy.model.silence import SilenceSpec, TakeSpec
-from dkronpy.model.standby import with_shared
-from dkronpy.model.units import DAY, MINUTE, SECOND
-from dkronpy.planning.backfills import progress_of
+from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import Job, JobState, JobStatus
+from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.records import Backfill, BackfillPolicy, TriggerRecord
+from dkronpy.core.planner.backfills import progress_of
+from dkronpy.core.values.units import DAY, MINUTE, SECOND
+from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.model.silence import SilenceSpec, TakeSpec
+from dkronpy.features.standby.kinds import DELETIONS
+from dkronpy.features.standby.model import with_shared
+from dkronpy.features.standby.store import pairing_of, shared_kinds, shared_records
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.kinds import Standby
 from tests.conftest import sample
 from tests.simulation.regions import Outside, Region, pair, region
 from tests.simulation.test_on_call import words

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.job import Retry, RetryTarget
+from dkronpy.core.model.job import Retry, RetryTarget
+from dkronpy.core.model.runs.execution import State
 from tests.simulation.test_declined_orders import Declining, triggered, with_job
 
 

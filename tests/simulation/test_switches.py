@@ -6,9 +6,9 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState
-from dkronpy.planning import switching
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.features.migration.model import switching
 from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.access import Level, Role
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.job import Job
-from dkronpy.model.units import HOUR, MINUTE, SECOND
-from dkronpy.planning.oncall import outbox
+from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.state import outbox
 from tests.simulation.test_on_call import DATABASE, OnCall
 
 

@@ -9,12 +9,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.model.calendar import Calendar
-from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
-from dkronpy.model.parameter import Parameter
-from dkronpy.model.units import SECOND
-from dkronpy.planning.step import Step
+from dkronpy.core.model.calendar import Calendar
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
+from dkronpy.core.model.parameter import Parameter
+from dkronpy.core.model.runs.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import quiet, run
 from tests.simulation.world import World

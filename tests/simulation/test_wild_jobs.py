@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.execution import State
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Hash, Job, Retry, RetryTarget, ScheduleEntry
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.calendar import Blackout, Calendar
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Hash, Job, Retry, RetryTarget, ScheduleEntry
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 NAMES = ["a", "b", "c", "a-b"]

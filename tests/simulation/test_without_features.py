@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from dkronpy.history.contract import Query
-from dkronpy.model.execution import State
-from dkronpy.model.job import Job, JobStatus
+from dkronpy.core.model.job import Job, JobStatus
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import Query
 from tests.conftest import seeds
 from tests.simulation import test_scheduling
 from tests.simulation.regions import Node, Outside

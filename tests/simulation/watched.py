@@ -6,12 +6,12 @@ from typing import Any
 
 import msgspec
 
-from dkronpy.model.access import Role
-from dkronpy.model.channel import Channel, Mail
-from dkronpy.model.notification import Alarm, Notification, Subject
-from dkronpy.model.outage import Problem
-from dkronpy.model.silence import Silence
-from dkronpy.planning.oncall.outbox import Delivery, in_order
+from dkronpy.core.model.auth.roles import Role
+from dkronpy.core.model.outage import Problem
+from dkronpy.features.alerts.model.channel import Channel, Mail
+from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.outbox import Delivery, in_order
 from tests.simulation.world import SECOND, SimulatedNode, World
 
 MAIL = Mail(("ops@example.com",))

@@ -12,25 +12,21 @@ from typing import Any, TypeVar
 import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys
-from dkronpy.history.rules import deleted, keeps
-from dkronpy.leader.commit import operations_of
-from dkronpy.model.access import Role
-from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.channel import Channel
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.external_runs import HostReport
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.limits import NO_LIMITS, Limits
-from dkronpy.model.member import EXECUTORS, Member
-from dkronpy.model.notification import Alarm, Notification
-from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Started
-from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
-from dkronpy.model.silence import Silence
-from dkronpy.planning.alert_observer import AlertObserver
-from dkronpy.planning.alerts import Alerts
-from dkronpy.planning.board import Board, Snapshot
-from dkronpy.planning.clock_correction import (
+from dkronpy.cluster.leader.commit import operations_of
+from dkronpy.core.model.auth.roles import Role
+from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.model.nodes.member import EXECUTORS, Member
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Inventory, Key, Started
+from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.timing.clock_correction import (
     adopted_definitions,
     correct_job,
     corrected_edits,
@@ -39,12 +35,16 @@ from dkronpy.planning.clock_correction import (
     rewound_cursor,
     with_revision,
 )
-from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.oncall.outbox import Outbox
-from dkronpy.planning.plan import plan
-from dkronpy.planning.run import Run
-from dkronpy.planning.step import Step
-from dkronpy.store.contract import MAX_PARTS, Guard, check_size
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.features.alerts.model.notification import Alarm, Notification
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.routing.observer import AlertObserver
+from dkronpy.features.alerts.state.alerts import Alerts
+from dkronpy.features.alerts.state.outbox import Outbox
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.history.rules import deleted, keeps
+from dkronpy.storage.store.contract import MAX_PARTS, Guard, check_size
 
 SECOND = 1_000_000_000
 _KEYS = Keys("dkron", FEATURE_KINDS)
@@ -280,7 +280,7 @@ class World:
         return correction_time(self.store.cursor, self.store.states.values(), written, self.leader_now)
 
     def _set_right(self, cursor: Cursor, now: int) -> bool:
-        """Do what `dkronpy.leader.clock_correction` does. Return false if the leader died meanwhile."""
+        """Do what `dkronpy.cluster.leader.clock_correction` does. Return false if the leader died meanwhile."""
         store = self.store
         for name in sorted({*store.jobs, *store.states}):
             state, edits = store.states.get(name, JobState()), store.edits.get(name, [])

@@ -20,38 +20,38 @@ from aiohttp import web
 
 from dkronpy.agent.features import FEATURE_KINDS, FEATURES
 from dkronpy.api.app import application
-from dkronpy.api.context import Services
-from dkronpy.api.definitions import checked_job
-from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.audit import Archive
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.config import Settings
-from dkronpy.dsari.model import SourceReport
+from dkronpy.api.base.context import Services
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Membership
+from dkronpy.core.model.job import JobState
+from dkronpy.core.model.nodes.member import Member, Peer, PeerState
+from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.dashboard.feature import DashboardFeature
 from dkronpy.features.drill.feature import DrillFeature
+from dkronpy.features.drill.model import Condition, Strike
 from dkronpy.features.dsari.feature import DsariFeature
+from dkronpy.features.dsari.model import SourceReport
 from dkronpy.features.feature import Host
 from dkronpy.features.migration.feature import MigrationFeature
 from dkronpy.features.standby.feature import StandbyFeature
-from dkronpy.gossip.gossip import KeyReport
-from dkronpy.history.contract import History
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.metrics import Metrics
-from dkronpy.model.drill import Condition, Strike
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.job import JobState
-from dkronpy.model.member import Member, Peer, PeerState
-from dkronpy.model.notification import Notification
-from dkronpy.model.records import RunRecord
-from dkronpy.notify.http import NotSent
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.files import Membership
-from dkronpy.store.contract import Delete, Operation, Put, Store
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.audit import Archive
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.history.contract import History
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.store.contract import Delete, Operation, Put, Store
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.host import fake_host
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector, web
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 
 _PATH: Final = re.compile(
     r"/apis?/[\w./]*?v1(?:/namespaces/(?P<namespace>[^/]+)(?=/))?/(?P<kind>\w+)(?:/(?P<name>[^/]+))?(?:/(?P<part>\w+))?"

@@ -11,8 +11,8 @@ from contextlib import aclosing
 from pathlib import Path
 
 from dkronpy.cli.main import main
-from dkronpy.store.contract import Event, Guard, Operation
-from dkronpy.store.etcd.store import EtcdStore
+from dkronpy.storage.store.contract import Event, Guard, Operation
+from dkronpy.storage.store.etcd.store import EtcdStore
 
 
 def cancel(file: Path) -> None:

@@ -15,9 +15,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from dkronpy.model.execution import State
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.net.hosts import join_host_port
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.util.net.hosts import join_host_port
 from tests.support import forked
 from tests.support.etcd import Etcd
 from tests.support.machine import Machine

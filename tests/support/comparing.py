@@ -8,15 +8,15 @@ from typing import Any
 
 import msgspec
 
-from dkronpy.comparing.assessing import Assessment, assess
-from dkronpy.comparing.folding import admit, fold, fold_results, resumes_at
-from dkronpy.comparing.terms import OwnFire, Terms
-from dkronpy.model.comparison import ComparisonRecord
-from dkronpy.model.job import Job
-from dkronpy.model.moving import Counterpart, Move, Observation, OldRun, OldScheduler
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.schedule import parse
+from dkronpy.core.model.job import Job
+from dkronpy.core.schedule import parse
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.compare.assessing import Assessment, assess
+from dkronpy.features.migration.compare.folding import admit, fold, fold_results, resumes_at
+from dkronpy.features.migration.compare.terms import OwnFire, Terms
+from dkronpy.features.migration.model.comparison import ComparisonRecord
+from dkronpy.features.migration.model.move import Counterpart, Move, Observation, OldRun, OldScheduler
 
 MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE

@@ -15,9 +15,9 @@ from typing import Any, ClassVar, Final
 
 from aiohttp import ClientSession, web
 
-from dkronpy.store.consul import log as consul_log
-from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.contract import StoreAccess
+from dkronpy.storage.store.consul import log as consul_log
+from dkronpy.storage.store.consul.store import ConsulStore
+from dkronpy.storage.store.contract import StoreAccess
 from tests.support.forked import ROOT
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND
 from tests.support.cloud_api import Asked, CloudApi
 
 BATCH: Final = "/apis/batch/v1/namespaces/default"

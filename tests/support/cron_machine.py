@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.model.job import Job
-from dkronpy.model.moving import CronKind, Subject
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.moving.schedulers.cron import CronDriver
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.model.move import CronKind, Subject
+from dkronpy.features.migration.sources.cron.driver import CronDriver
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 
 APP = "/etc/cron.d/app"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from dkronpy.gossip.codec.framing import PushPull, compressed, make_compound, make_packet, make_stream
-from dkronpy.gossip.codec.messages import (
+from dkronpy.cluster.gossip.codec.framing import PushPull, compressed, make_compound, make_packet, make_stream
+from dkronpy.cluster.gossip.codec.messages import (
     Ack,
     Address,
     Alive,
@@ -18,7 +18,7 @@ from dkronpy.gossip.codec.messages import (
     User,
     encode_message,
 )
-from dkronpy.gossip.codec.serf_messages import (
+from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     LeaveIntent,
     Query,

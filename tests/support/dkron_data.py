@@ -10,7 +10,7 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 
 DATA = Path(__file__).parents[1] / "data"
 BOLTDB = DATA / "dkron-v1.2.5.boltdb"

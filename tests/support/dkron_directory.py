@@ -18,8 +18,8 @@ from typing import Any
 
 import msgspec
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND
 from tests.support.bolt_file import BoltFile
 
 Json = Mapping[str, Any]

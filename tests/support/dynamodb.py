@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from dkronpy.store.contract import StoreAccess
-from dkronpy.store.dynamodb.store import DynamoDbStore
+from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.dynamodb.store import DynamoDbStore
 from tests.support.machine import MEMORY
 from tests.support.processes import HOST
 from tests.support.servers import CALM, StoreServer

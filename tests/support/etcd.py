@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from dkronpy.store.contract import StoreAccess
-from dkronpy.store.etcd.store import EtcdStore
+from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
 

@@ -27,21 +27,21 @@ from typing import IO, Any, TypeAlias
 
 from setproctitle import setproctitle
 
+from dkronpy.cluster.node import runner_client
 from dkronpy.executors import found
-from dkronpy.node import runner_client
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.shell import inherited
 
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
     "dkronpy.agent",
-    "dkronpy.history.sqlite.history",
-    "dkronpy.history.store.history",
+    "dkronpy.storage.history.sqlite.history",
+    "dkronpy.storage.history.store.history",
     "dkronpy.runner.__main__",
-    "dkronpy.store.embedded.store",
-    "dkronpy.store.etcd.store",
+    "dkronpy.storage.store.embedded.store",
+    "dkronpy.storage.store.etcd.store",
 )
-_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.importing", "dkronpy.notify.kinds")
+_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.features.migration", "dkronpy.features.alerts.messages.transports")
 """Packages whose modules are all imported, although a real process loads each only when it needs it."""
 
 _addresses: dict[str, str] = {}
@@ -159,8 +159,9 @@ def _serve(descriptor: int, library: str) -> None:
     for name in _IMPORTED:
         importlib.import_module(name)
     for package in _IMPORTED_PACKAGES:
-        for module in pkgutil.iter_modules(importlib.import_module(package).__path__):
-            importlib.import_module(f"{package}.{module.name}")
+        for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
+            if not module.name.endswith(".__main__"):
+                importlib.import_module(module.name)
     for name in found._OWN:
         found.find(name)
     runner_client._start_runner = start_runner

@@ -10,8 +10,8 @@ from contextlib import aclosing
 from pathlib import Path
 
 from dkronpy.cli.main import main
-from dkronpy.store.contract import Event
-from dkronpy.store.etcd.store import EtcdStore
+from dkronpy.storage.store.contract import Event
+from dkronpy.storage.store.etcd.store import EtcdStore
 
 
 def hold_back(file: Path) -> None:

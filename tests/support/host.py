@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from dkronpy.agent.agent import Agent
-from dkronpy.config import Settings
+from dkronpy.cluster.config import Settings
 from dkronpy.features.feature import Host
 
 

@@ -9,7 +9,12 @@ from types import ModuleType
 from typing import Final
 
 from dkronpy.agent import status
-from dkronpy.agent.watchdog import (
+from dkronpy.cli.main import main
+from dkronpy.cluster.leader import leader
+from dkronpy.core.planner.board import Board
+from dkronpy.core.planner.step import Step
+from dkronpy.features.alerts.routing import alarms as alarm_rounds
+from dkronpy.features.alerts.watchdog import (
     alarms,
     cluster_faults,
     heartbeat,
@@ -19,13 +24,8 @@ from dkronpy.agent.watchdog import (
     standstill,
     watchdog,
 )
-from dkronpy.cli.main import main
 from dkronpy.features.standby import health as standby_health
-from dkronpy.leader import leader
-from dkronpy.planning.board import Board
-from dkronpy.planning.rounds import alarms as alarm_rounds
-from dkronpy.planning.step import Step
-from dkronpy.store import monitored
+from dkronpy.storage.store import monitored
 from tests.support.held_back import hold_back
 
 LASTING: Final = 10.0

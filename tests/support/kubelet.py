@@ -18,7 +18,7 @@ from urllib.error import HTTPError
 
 from aiohttp import web
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.kubernetes import NAMESPACE, Kubernetes
 from tests.support.processes import HOST, free_port
 

@@ -20,14 +20,14 @@ import msgspec
 import uvloop
 from aiohttp import web
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.catalog.keys import encode
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.model.execution import Execution, State, Trigger
-from dkronpy.model.job import JobState, JobStatus
-from dkronpy.model.records import RunRecord
-from dkronpy.store.contract import Delete, Operation, Put
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.core.model.job import JobState, JobStatus
+from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.store.contract import Delete, Operation, Put
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.api_node import NODE, ApiNode, api_node
 from tests.support.forked import ROOT
 from tests.support.processes import HOST, free_port

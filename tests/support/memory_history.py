@@ -6,7 +6,7 @@ from collections import Counter
 from datetime import date, timedelta
 from typing import TYPE_CHECKING
 
-from dkronpy.history.contract import (
+from dkronpy.storage.history.contract import (
     NONE_OWN,
     AuditLog,
     AuditQuery,
@@ -22,14 +22,14 @@ from dkronpy.history.contract import (
     decode_cursor,
     encode_cursor,
 )
-from dkronpy.history.rules import covers, deleted, excess, keeps, merged, outcome
+from dkronpy.storage.history.rules import covers, deleted, excess, keeps, merged, outcome
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from dkronpy.model.activity import AuditEntry
-    from dkronpy.model.execution import Execution, OutputChunk, State
-    from dkronpy.model.figures import JobFigures
+    from dkronpy.core.model.auth.activity import AuditEntry
+    from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+    from dkronpy.core.model.runs.figures import JobFigures
 
     Key = tuple[str, int, int, str]
 

@@ -6,7 +6,7 @@ import asyncio
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from dkronpy.store.contract import (
+from dkronpy.storage.store.contract import (
     Compacted,
     Conflict,
     Entry,
@@ -19,12 +19,12 @@ from dkronpy.store.contract import (
     Unavailable,
     check_size,
 )
-from dkronpy.store.watches import ChangeFeed
+from dkronpy.storage.store.watches import ChangeFeed
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence
 
-    from dkronpy.store.contract import Guard, Operation
+    from dkronpy.storage.store.contract import Guard, Operation
 
 
 class Fault(Enum):

@@ -7,24 +7,24 @@ from typing import Any
 from msgspec.structs import replace
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.secrets import Unusable
-from dkronpy.config import Settings
-from dkronpy.model.channel import Channel, ChannelRecord
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.fields import validated
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Flapping, Outage, Problem
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.notify.facts import Facts
-from dkronpy.notify.gathering import Gatherer
-from dkronpy.notify.message import Message, as_text
-from dkronpy.notify.messenger import Messenger
-from dkronpy.notify.writing import write
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.values.fields import validated
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.messages.facts import Facts
+from dkronpy.features.alerts.messages.gathering import Gatherer
+from dkronpy.features.alerts.messages.message import Message, as_text
+from dkronpy.features.alerts.messages.messenger import Messenger
+from dkronpy.features.alerts.messages.writing import write
+from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.writers.secrets import Unusable
 from tests.support.host import health_checks
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore

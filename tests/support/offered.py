@@ -18,10 +18,10 @@ from unittest import mock
 import yaml
 
 import dkronpy
+from dkronpy.cli.base.context import Exit
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.completion_scripts import grammar
-from dkronpy.cli.context import Exit
-from dkronpy.config.settings import KEYS
+from dkronpy.cluster.config.settings import KEYS
 from dkronpy.executors import found
 from dkronpy.plugins import packaged
 from dkronpy.plugins.found import BrokenError

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from email.utils import formatdate
 from typing import Any, Final
 
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND
 from tests.support.fake_api import Answer, FakeServer, Request
 
 START: Final = 1_800_000_000 * SECOND

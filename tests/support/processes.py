@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.model.execution import State
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.times import parse_rfc3339
 from tests.support import forked
 from tests.support.waiting import WaitTimeout, until
 

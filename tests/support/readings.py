@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.importing.mapped import Mapped
-from dkronpy.model.executors import parse
-from dkronpy.model.shell import ShellConfig
-from dkronpy.planning.fires import compiled
-from dkronpy.schedule import upcoming
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.core.options.executors import parse
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.schedule import upcoming
+from dkronpy.features.migration.importer.mapped import Mapped
 
 
 def fires_here(job: Mapped, after: int, count: int) -> list[int]:

@@ -25,9 +25,9 @@ from typing import NamedTuple
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.schedule.zones import zone
+from dkronpy.core.schedule.zones import zone
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
 from tests.support.programs import SYSTEM
 from tests.support.waiting import WaitTimeout, until
 from tests.support.wall_clock import WallClock

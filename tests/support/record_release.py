@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from dkronpy import __version__
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.support import forked
 from tests.support.offered import offered
 from tests.support.processes import Agent, etcds, runners

@@ -8,16 +8,16 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.backup.file import FORMAT, Header, Line, Run, Value
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.contract import Retention
-from dkronpy.history.rules import excess, merged, newest_first
-from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.execution import Execution
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry, RetryTarget
-from dkronpy.model.records import ConcurrencyGroup
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.calendar import Blackout, Calendar
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry, RetryTarget
+from dkronpy.core.model.records import ConcurrencyGroup
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.backup.file import FORMAT, Header, Line, Run, Value
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.history.contract import Retention
+from dkronpy.storage.history.rules import excess, merged, newest_first
 from tests.simulation.world import World
 
 START = 1_800_000_000 * SECOND

@@ -9,9 +9,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import ClassVar
 
-from dkronpy.store.contract import StoreAccess
-from dkronpy.store.redis.machines import parsed
-from dkronpy.store.redis.store import RedisStore
+from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.redis.machines import parsed
+from dkronpy.storage.store.redis.store import RedisStore
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
 from tests.support.waiting import until

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import web
 
-from dkronpy.history.contract import everything
-from dkronpy.replication.history.history import PATH, ReplicatedHistory
-from dkronpy.rpc.dialer import Dialer, open_session
+from dkronpy.cluster.replication.history.history import PATH, ReplicatedHistory
+from dkronpy.cluster.rpc.dialer import Dialer, open_session
+from dkronpy.storage.history.contract import everything
 from tests.support.memory_store import MemoryData, MemoryStore
 from tests.support.store_faults import WITHIN
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from dkronpy.history.contract import OutputLimit
+    from dkronpy.storage.history.contract import OutputLimit
 
 ERA: Final = "first/era"
 KEY: Final = b"k" * 32

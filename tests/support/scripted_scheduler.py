@@ -1,4 +1,4 @@
-"""`python -m dkronpy.moving` with a driver that does what each counterpart's name says."""
+"""`python -m dkronpy.features.migration.cutover` with a driver that does what each counterpart's name says."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from dkronpy.model.moving import Observation, OldRun, Subject, Switched
-from dkronpy.moving import __main__, answers
-from dkronpy.moving.schedulers.contract import Driver
+from dkronpy.features.migration.cutover import __main__, answers
+from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
+from dkronpy.features.migration.sources.contract import Driver
 
 
 class ScriptedDriver(Driver):

@@ -11,10 +11,10 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.gossip import Gossip, GossipSettings
-from dkronpy.gossip.profile import LOCAL, Profile
-from dkronpy.model.member import Member, MemberStatus
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
+from dkronpy.cluster.gossip.profile import LOCAL, Profile
+from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.support.processes import HOST, free_port
 from tests.support.waiting import eventually
 

@@ -17,7 +17,7 @@ from tests.support.processes import HOST, free_port
 from tests.support.waiting import until
 
 if TYPE_CHECKING:
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 
 CALM: Final = 30.0

@@ -12,8 +12,8 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from aiohttp import web
 
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
 from tests.support.receiver import Received
 
 KEY = "0123456789abcdefT0KEN56789abcdef"

@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.support.cluster import ClusterNode
 from tests.support.processes import SECOND
 from tests.support.waiting import until

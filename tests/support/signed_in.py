@@ -9,7 +9,7 @@ from typing import Any
 from aiohttp.client import _RequestContextManager
 from aiohttp.test_utils import TestClient
 
-from dkronpy.config import Scope, Token
+from dkronpy.cluster.config import Scope, Token
 from tests.support.api_node import ApiNode
 
 ADMIN = "the-token-of-the-token-file"

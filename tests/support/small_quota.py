@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 
 from dkronpy.cli.main import main
-from dkronpy.config import Settings
-from dkronpy.replication import rules, upkeep
-from dkronpy.replication.history import log
-from dkronpy.replication.situation import Situation
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication import rules, upkeep
+from dkronpy.cluster.replication.history import log
+from dkronpy.cluster.replication.situation import Situation
 
 if __name__ == "__main__":
     build = Situation.__init__

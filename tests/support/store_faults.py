@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar
 
 import pytest
 
-from dkronpy.store.contract import Compacted, Guard, OutcomeUnknown, Put, Unavailable
+from dkronpy.storage.store.contract import Compacted, Guard, OutcomeUnknown, Put, Unavailable
 from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
-    from dkronpy.store.contract import Event, Store
+    from dkronpy.storage.store.contract import Event, Store
 
 WITHIN: Final = 60.0
 """Seconds that a test waits for anything. This allows for a machine that stalls now and then."""

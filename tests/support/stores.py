@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.consul import Consul, LowestConsul
 from tests.support.dynamodb import DynamoDb
 from tests.support.etcd import Etcd
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 SERVERS: dict[str, type[StoreServer]] = {kind.backend: kind for kind in (Consul, DynamoDb, Etcd, Redis, ZooKeeper)}
 """The servers of the shared stores, by backend."""

@@ -10,9 +10,9 @@ from typing import Any, ClassVar
 
 from kazoo.client import KazooClient
 
-from dkronpy.store.contract import StoreAccess
-from dkronpy.store.zookeeper.store import ZooKeeperStore
-from dkronpy.store.zookeeper.tree import KEYS, LOG, ROOT, SHARDS, TURN
+from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
+from dkronpy.storage.store.zookeeper.tree import KEYS, LOG, ROOT, SHARDS, TURN
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
 

@@ -16,7 +16,7 @@ import threading
 
 import pytest
 
-from dkronpy import logs
+from dkronpy.util import logs
 
 log = logging.getLogger("dkronpy.test")
 
@@ -219,7 +219,7 @@ def test_exceptions_that_cannot_be_raised_are_logged(logged):
 
 
 def test_the_last_exception_of_a_process_is_logged():
-    code = "from dkronpy import logs; logs.configure('info', 'json', 'n1'); raise LookupError('at last')"
+    code = "from dkronpy.util import logs; logs.configure('info', 'json', 'n1'); raise LookupError('at last')"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert done.returncode == 1
     found = json.loads(done.stderr)
@@ -229,7 +229,7 @@ def test_the_last_exception_of_a_process_is_logged():
 
 FLOOD = """
 import logging, sys
-from dkronpy import logs
+from dkronpy.util import logs
 logs.configure("info", "text", "n1")
 logs.BACKLOG = 100
 for number in range(1000):

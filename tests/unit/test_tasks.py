@@ -7,7 +7,7 @@ import gc
 
 import pytest
 
-from dkronpy.tasks import TaskEnded, needed, uncancelled
+from dkronpy.util.tasks import TaskEnded, needed, uncancelled
 
 
 async def returns() -> None:

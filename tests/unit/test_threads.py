@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from dkronpy.agent.loop import AgentLoop
-from dkronpy.threads import Glance, Threads
+from dkronpy.util.threads import Glance, Threads
 
 
 @pytest.fixture

@@ -13,12 +13,12 @@ from typing import Any, Final
 import aiohttp
 import msgspec
 
+from dkronpy.core.values.units import format_size
 from dkronpy.executors.contract import Context, Executor, Failed
 from dkronpy.executors.docker.engine import AwayError, Engine, EngineError, explained
 from dkronpy.executors.docker.images import provide
 from dkronpy.executors.docker.options import DockerOptions, container, find_address
 from dkronpy.executors.owner import is_gone, this_run
-from dkronpy.model.units import format_size
 
 # ---- The output of a container, as the engine sends it.
 

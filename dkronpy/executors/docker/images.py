@@ -14,10 +14,10 @@ from typing import Any, Final
 import aiohttp
 import msgspec
 
+from dkronpy.core.values.units import format_size
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.docker.engine import AwayError, Engine, EngineError
 from dkronpy.executors.docker.options import DockerOptions
-from dkronpy.model.units import format_size
 
 # ---- Logins for registries: a job's own, or those that `docker login` has kept for the agent's user.
 

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Annotated, Any, Final, Literal, NamedTuple
 from urllib.parse import urlsplit
 
+from dkronpy.core.options.shell import SH
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.model.shell import SH
 from dkronpy.plugins.options import Command, Secret, Size
-from dkronpy.tls.outgoing import default_context
+from dkronpy.util.tls.outgoing import default_context
 
 # ---- Where the engine listens: what the clients of Docker and Podman use, too.
 

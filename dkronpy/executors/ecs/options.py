@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal, cast
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.files.documents import parse_one
-from dkronpy.model.environment import secrets_in
+from dkronpy.util.files.documents import parse_one
 
 Json = dict[str, Any]
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
+from dkronpy.core.options.shell import SH
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.ecs.options import EcsOptions, Json
-from dkronpy.model.shell import SH
 
 # ---- The request.
 

@@ -14,11 +14,11 @@ from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 from grpc import StatusCode, aio
 
+from dkronpy.core.values.go_pattern import found
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.grpc.options import GrpcOptions, metadata
-from dkronpy.model.go_pattern import found
-from dkronpy.tls.grpc import channel_credentials
-from dkronpy.tls.outgoing import TlsFiles, UnusableFile
+from dkronpy.util.tls.grpc import channel_credentials
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile
 
 # ---- Asks a gRPC server what its methods take and return, by its reflection service.
 

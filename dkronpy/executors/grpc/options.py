@@ -9,9 +9,9 @@ from typing import Annotated, Final
 
 import msgspec
 
+from dkronpy.core.values.environment import secrets_in
+from dkronpy.core.values.go_pattern import PatternError, found
 from dkronpy.executors.publisher import TlsOptions
-from dkronpy.model.environment import secrets_in
-from dkronpy.model.go_pattern import PatternError, found
 from dkronpy.plugins.options import Duration
 
 URL: Final = re.compile(r"([^/]+)/(.+)[/.]([^/.]+)")

@@ -15,7 +15,7 @@ import aiohttp
 import msgspec
 
 from dkronpy.executors.kubernetes.options import Account
-from dkronpy.tls.outgoing import TlsFiles, renewed_context
+from dkronpy.util.tls.outgoing import TlsFiles, renewed_context
 
 _SILENCE: Final = 330
 """How long, in seconds, a connection may be silent: longer than `_WATCH`."""

@@ -10,12 +10,12 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any, Final
 
+from dkronpy.core.options.shell import SH
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.cluster import MISSING, ApiError, Cluster
 from dkronpy.executors.kubernetes.options import KubernetesOptions, Object, Template
 from dkronpy.executors.kubernetes.pod import ContainerLog, End, Trouble
-from dkronpy.model.shell import SH
 
 # ---- The Job that Kubernetes gets.
 

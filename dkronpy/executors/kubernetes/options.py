@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple, cast
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.files.documents import parse_one
-from dkronpy.model.environment import secrets_in
-from dkronpy.net.hosts import join_host_port
 from dkronpy.plugins.options import Command, Duration, Size
+from dkronpy.util.files.documents import parse_one
+from dkronpy.util.net.hosts import join_host_port
 
 # ---- The service account of the agent's pod, with which Kubernetes lets it use the API server.
 

@@ -10,9 +10,9 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND
 from dkronpy.executors.kubernetes.cluster import FORBIDDEN, MISSING, ApiError, Attempts, Cluster, read_lines
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND
 
 # ---- What the status of a pod and of its Job means for the run.
 

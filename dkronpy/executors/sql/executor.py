@@ -16,9 +16,9 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.executors.sql.transaction import UNCONFIRMED, Changed, Row, Rows, Transaction
-from dkronpy.model.environment import secrets_in
 from dkronpy.plugins.options import Secret
 
 # ---- Writes rows as text.

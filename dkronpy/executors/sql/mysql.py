@@ -13,7 +13,7 @@ from asyncmy.cursors import Cursor, SSCursor
 
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
-from dkronpy.history.mysql.history import connect_options
+from dkronpy.storage.history.mysql.history import connect_options
 
 _NOT_UNDONE: Final = 1196
 _DEADLOCK: Final = 1213

@@ -12,7 +12,7 @@ from asyncpg.transaction import Transaction as Changes
 
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
-from dkronpy.tls.outgoing import reason
+from dkronpy.util.tls.outgoing import reason
 
 _PATIENCE: Final = 30
 """Seconds to connect, and to disconnect."""

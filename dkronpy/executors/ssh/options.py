@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Annotated, Final, NamedTuple
 
+from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.model.environment import secrets_in
 from dkronpy.plugins.options import PrivateKey, Secret
 
 _HOST: Final = re.compile(r"(?!-)[\w.:%-]+")

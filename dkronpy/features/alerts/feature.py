@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from dkronpy.agent.watchdog import standstill
-from dkronpy.agent.watchdog.cluster_faults import cluster_checks
-from dkronpy.agent.watchdog.inquiry import Inquiry
-from dkronpy.agent.watchdog.watchdog import Watchdog
-from dkronpy.api.alert_hooks import AlertHooks
 from dkronpy.api.app import Resource
-from dkronpy.api.channels import ChannelRoutes, channel_faults
-from dkronpy.api.context import Context
-from dkronpy.api.notifications import NotificationRoutes
-from dkronpy.api.recipients import RecipientRoutes
-from dkronpy.api.silences import SilenceCache, SilenceRoutes
-from dkronpy.api.take_page import TakePageRoutes
-from dkronpy.api.untagged import UntaggedRoutes
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.alert_kinds import CHANNELS, KINDS
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.silences import Silences
-from dkronpy.config import Settings
+from dkronpy.api.base.context import Context
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.node import fault_lane
+from dkronpy.core.model.job import Job
+from dkronpy.features.alerts.api.ack_page import TakePageRoutes
+from dkronpy.features.alerts.api.channels import ChannelRoutes, channel_faults
+from dkronpy.features.alerts.api.hooks import AlertHooks
+from dkronpy.features.alerts.api.notifications import NotificationRoutes
+from dkronpy.features.alerts.api.recipients import RecipientRoutes
+from dkronpy.features.alerts.api.silences import SilenceCache, SilenceRoutes
+from dkronpy.features.alerts.api.untagged import UntaggedRoutes
+from dkronpy.features.alerts.kinds import CHANNELS, KINDS
+from dkronpy.features.alerts.messages.gathering import Gatherer
+from dkronpy.features.alerts.messages.messenger import Messenger
+from dkronpy.features.alerts.metrics import AlertGauges
+from dkronpy.features.alerts.store.alarms import Alarms
+from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.features.alerts.store.silences import Silences
+from dkronpy.features.alerts.task import AlertTask
+from dkronpy.features.alerts.watchdog import standstill
+from dkronpy.features.alerts.watchdog.cluster_faults import cluster_checks
+from dkronpy.features.alerts.watchdog.inquiry import Inquiry
+from dkronpy.features.alerts.watchdog.watchdog import Watchdog
 from dkronpy.features.feature import Feature, Host
-from dkronpy.leader.alert_task import AlertTask
-from dkronpy.metrics.troubles import AlertGauges
-from dkronpy.model.job import Job
-from dkronpy.node import fault_lane
-from dkronpy.notify.gathering import Gatherer
-from dkronpy.notify.messenger import Messenger
 
 
 class AlertsFeature(Feature):

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context
-from dkronpy.api.events import Events
-from dkronpy.api.last_day import last_days
-from dkronpy.api.overview import OverviewRoutes
-from dkronpy.api.period import PeriodRoutes
-from dkronpy.api.saved_views import SavedViewRoutes
-from dkronpy.catalog.dashboard_kinds import KINDS
-from dkronpy.catalog.saved_views import SavedViews
+from dkronpy.api.base.context import Context
 from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.dashboard.api.events import Events
+from dkronpy.features.dashboard.api.last_day import last_days
+from dkronpy.features.dashboard.api.overview import OverviewRoutes
+from dkronpy.features.dashboard.api.period import PeriodRoutes
+from dkronpy.features.dashboard.api.saved_views import SavedViewRoutes
+from dkronpy.features.dashboard.kinds import KINDS
+from dkronpy.features.dashboard.static_routes import DashboardRoutes
+from dkronpy.features.dashboard.store import SavedViews
 from dkronpy.features.feature import Feature, Host
-from dkronpy.web.routes import DashboardRoutes
 
 
 class DashboardFeature(Feature):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dkronpy.agent.drill import PATH, Drilled
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context
-from dkronpy.api.drill import DrillRoutes
+from dkronpy.api.base.context import Context
+from dkronpy.features.drill.api import DrillRoutes
+from dkronpy.features.drill.service import PATH, Drilled
 from dkronpy.features.feature import Feature, Host
 
 

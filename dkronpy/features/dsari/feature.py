@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context
-from dkronpy.config import JobDirRemove
-from dkronpy.dsari.api import SourceRoutes
-from dkronpy.dsari.job_watcher import JobWatcher
-from dkronpy.dsari.kinds import KINDS
-from dkronpy.dsari.metrics import JobDirectoryGauges
-from dkronpy.dsari.model import SourceReport, SourceState
-from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
+from dkronpy.api.base.context import Context
+from dkronpy.cluster.config import JobDirRemove
+from dkronpy.core.model.faults import NodeCheck
+from dkronpy.features.dsari.api import SourceRoutes
+from dkronpy.features.dsari.job_watcher import JobWatcher
+from dkronpy.features.dsari.kinds import KINDS
+from dkronpy.features.dsari.metrics import JobDirectoryGauges
+from dkronpy.features.dsari.model import SourceReport, SourceState
+from dkronpy.features.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
 from dkronpy.features.feature import Feature, Host
-from dkronpy.model.faults import NodeCheck
 
 
 class DsariFeature(Feature):

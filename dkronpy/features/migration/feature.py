@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import partial
 
-from dkronpy.agent.moving import PATH, Mover, MovingTask
-from dkronpy.agent.takeover import Successor
 from dkronpy.api.app import Resource
-from dkronpy.api.comparisons import ComparisonRoutes
-from dkronpy.api.context import Context
-from dkronpy.api.crontabs import CrontabRoutes
-from dkronpy.api.migration_hooks import MigrationHooks
-from dkronpy.api.moves import MoveRoutes
-from dkronpy.api.refresh import RefreshRoutes
-from dkronpy.catalog.comparisons import Comparisons
-from dkronpy.catalog.migration_kinds import KINDS, TAKEOVER
-from dkronpy.catalog.mirror import Change
-from dkronpy.catalog.moves import Moves, MoveWriteHooks
+from dkronpy.api.base.context import Context
 from dkronpy.features.feature import Feature, Host
+from dkronpy.features.migration.api.comparisons import ComparisonRoutes
+from dkronpy.features.migration.api.crontabs import CrontabRoutes
+from dkronpy.features.migration.api.hooks import MigrationHooks
+from dkronpy.features.migration.api.moves import MoveRoutes
+from dkronpy.features.migration.api.refresh import RefreshRoutes
 from dkronpy.features.migration.health import migration_checks
-from dkronpy.importing.crontab_pasted import read_pasted
+from dkronpy.features.migration.kinds import KINDS, TAKEOVER
+from dkronpy.features.migration.service import PATH, Mover, MovingTask
+from dkronpy.features.migration.sources.cron.pasted import read_pasted
+from dkronpy.features.migration.store.comparisons import Comparisons
+from dkronpy.features.migration.store.moves import Moves, MoveWriteHooks
+from dkronpy.features.migration.takeover import Successor
+from dkronpy.storage.catalog.mirror import Change
 
 
 class MigrationFeature(Feature):

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from dkronpy.agent.takeover import Successor
-from dkronpy.agent.watchdog.cluster_faults import NAMED, NAMED_DOUBLED, sentences, some
-from dkronpy.catalog.comparisons import Comparisons
-from dkronpy.catalog.moves import moving_jobs
+from dkronpy.core.model.faults import ClusterCheck, Fault, HealthCheck, NodeCheck
+from dkronpy.core.model.job import Job
+from dkronpy.features.alerts.watchdog.cluster_faults import NAMED, NAMED_DOUBLED, sentences, some
 from dkronpy.features.feature import Host
-from dkronpy.model.faults import ClusterCheck, Fault, HealthCheck, NodeCheck
-from dkronpy.model.job import Job
-from dkronpy.model.moving import Move
+from dkronpy.features.migration.model.move import Move
+from dkronpy.features.migration.store.comparisons import Comparisons
+from dkronpy.features.migration.store.moves import moving_jobs
+from dkronpy.features.migration.takeover import Successor
 
 STUCK: Final = 120.0
 FIRST_LOOK: Final = 10.0

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from dkronpy.core.options.processors import is_known
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.feature import Feature, Host
-from dkronpy.model.processors import is_known
-from dkronpy.reports.receivers import told_at_end
-from dkronpy.reports.reporter import Reporter
+from dkronpy.features.reports.receivers import told_at_end
+from dkronpy.features.reports.reporter import Reporter
 
 
 class ReportsFeature(Feature):

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context
-from dkronpy.api.standby import StandbyRoutes
-from dkronpy.api.standby_hooks import StandbyHooks
-from dkronpy.catalog.standby import DeletionMarks, Pairings
-from dkronpy.catalog.standby_kinds import KINDS
+from dkronpy.api.base.context import Context
+from dkronpy.core.model.faults import StartError
 from dkronpy.features.feature import Feature, Host
+from dkronpy.features.standby.api import StandbyRoutes
+from dkronpy.features.standby.copier import Copier
 from dkronpy.features.standby.health import standby_check
-from dkronpy.leader.standby import StandbyHolder
-from dkronpy.model.faults import StartError
-from dkronpy.standby.copier import Copier
-from dkronpy.standby.liaison import Liaison
+from dkronpy.features.standby.holder import StandbyHolder
+from dkronpy.features.standby.hooks import StandbyHooks
+from dkronpy.features.standby.kinds import KINDS
+from dkronpy.features.standby.liaison import Liaison
+from dkronpy.features.standby.store import DeletionMarks, Pairings
 
 
 class StandbyFeature(Feature):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from dkronpy.agent.watchdog.cluster_faults import LASTING, sentences, whole_seconds
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.standby import pairing_of
-from dkronpy.model.faults import ClusterCheck, Fault
-from dkronpy.model.standby import Pairing
+from dkronpy.core.model.faults import ClusterCheck, Fault
+from dkronpy.features.alerts.watchdog.cluster_faults import LASTING, sentences, whole_seconds
+from dkronpy.features.standby.model import Pairing
+from dkronpy.features.standby.store import pairing_of
+from dkronpy.storage.catalog.mirror import Mirror
 
 OUT_OF_TOUCH: Final = 60.0
 

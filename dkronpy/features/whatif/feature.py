@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dkronpy.api.app import Resource
-from dkronpy.api.context import Context
-from dkronpy.api.node_impact import NodeImpactRoutes
-from dkronpy.api.timeline import TimelineRoutes
-from dkronpy.api.whatif import WhatIfRoutes
+from dkronpy.api.base.context import Context
 from dkronpy.features.feature import Feature
+from dkronpy.features.whatif.api.node_impact import NodeImpactRoutes
+from dkronpy.features.whatif.api.timeline import TimelineRoutes
+from dkronpy.features.whatif.api.whatif import WhatIfRoutes
 
 
 class WhatIfFeature(Feature):

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from dkronpy.model.hidden_options import HIDDEN
+from dkronpy.core.options.hidden_options import HIDDEN
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error
 from tests.support.waiting import until

@@ -10,8 +10,8 @@ from urllib.error import HTTPError
 
 import pytest
 
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.hand import Hand

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support import showcase
 from tests.support.browser import PHONE, WIDE, Browser

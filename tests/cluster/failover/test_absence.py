@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.processes import SECOND

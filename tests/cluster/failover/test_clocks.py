@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault
 from tests.conftest import sample

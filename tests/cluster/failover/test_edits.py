@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS
 from tests.conftest import FULL
 from tests.support.cluster import Cluster

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.sign_in.routes import BROWSED
+from dkronpy.api.auth.oidc.routes import BROWSED
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.databases import Postgres
 from tests.support.operations import specification

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.databases import Postgres

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.history.store.history import OUTPUT_LIMIT
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.store.history import OUTPUT_LIMIT
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.waiting import assert_soon, until
 

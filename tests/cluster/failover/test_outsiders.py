@@ -14,8 +14,8 @@ import msgspec
 import pytest
 from aiohttp import ClientSession, WSMsgType
 
-from dkronpy.model.times import rfc3339
-from dkronpy.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcome, greet
+from dkronpy.cluster.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcome, greet
+from dkronpy.core.values.times import rfc3339
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST, SECOND
 from tests.support.serf import serf_agent

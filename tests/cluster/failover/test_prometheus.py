@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.support.cluster import Cluster
 from tests.support.processes import HOST, free_port
 from tests.support.prometheus import ask

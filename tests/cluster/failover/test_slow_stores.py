@@ -11,8 +11,8 @@ from urllib.error import HTTPError
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
-from dkronpy.store.redis.data import COMMIT
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.store.redis.data import COMMIT
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.proxy import Proxy
 from tests.support.store_faults import opened

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers.crontabs import GIVEN_BACK
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.sources.cron.crontabs import GIVEN_BACK
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
 from tests.support.real_cron import MINUTE, NEEDS, RealCron

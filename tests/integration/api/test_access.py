@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.access import Level
+from dkronpy.core.model.auth.roles import Level
 from tests.support.api_node import NODE
 from tests.support.operations import Operation, operations
 from tests.support.signed_in import Person, SignedIn
@@ -59,7 +59,7 @@ class Names(dict[str, str]):
 async def test_every_operation_is_for_those_who_have_what_it_needs(
     signed_in: SignedIn, level: Level, team: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.executions.CLEAR_WAIT", 0)  # there is no leader that does it
+    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_WAIT", 0)  # there is no leader that does it
     assert not [str(each) for each in operations() if not each.needs], "openapi.yaml lacks their x-needs"
     await signed_in.role("some-role", level=level, jobs=TEAMS[team])
     anna = await signed_in.token("anna", "some-role")

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.store.contract import Delete
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, job, problem, recorded
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import Person, SignedIn

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
 from dkronpy.executors.found import installed
-from dkronpy.store.contract import Delete, Put
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import SECOND, events, job
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import Person, SignedIn

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.config import Scope, Token
-from dkronpy.model.job import Job, parse_job
-from dkronpy.store.contract import Unavailable
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.storage.store.contract import Unavailable
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode
 

@@ -8,15 +8,15 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.keys import encode
-from dkronpy.config import Scope, Token
-from dkronpy.gossip.gossip import KeyReport
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.member import Member
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.records import Cursor
-from dkronpy.replication.files import Membership, Seat
-from dkronpy.store.contract import Put
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.cluster.replication.files import Membership, Seat
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.api_node import NODE, ApiNode, FakeKeyring, api_node
 from tests.support.operations import specification

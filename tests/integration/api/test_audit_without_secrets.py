@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.model.activity import AuditEntry
+from dkronpy.core.model.auth.activity import AuditEntry
 from tests.integration.api.conftest import SECOND, job, recorded
 from tests.support.api_node import FakeKeyring, api_node
 from tests.support.signed_in import ADMIN, TOKENS, SignedIn

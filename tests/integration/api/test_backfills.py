@@ -8,11 +8,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.records import BackfillProgress, Cursor, Sweep
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.records import BackfillProgress, Cursor, Sweep
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_executions import ran
 from tests.support.api_node import NODE, ApiNode

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.job_json import JobJson
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.shapes import time_or_null
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import ApiNode
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from dkronpy.model.saved_view import MAX_VIEWS
+from dkronpy.features.dashboard.model import MAX_VIEWS
 from tests.integration.api.conftest import create
 from tests.integration.api.test_silences import read, silence
 

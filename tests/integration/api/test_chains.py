@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.outage import Outage, Problem
+from dkronpy.core.model.outage import Outage, Problem
 from tests.integration.api.conftest import NOW, create, events
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import Person, SignedIn

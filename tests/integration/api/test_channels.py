@@ -9,11 +9,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.channels import channel_faults
-from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.secrets import Unusable
-from dkronpy.model.options import Description, Option, OptionType
-from dkronpy.model.processors import NOTIFIERS
+from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.processors import NOTIFIERS
+from dkronpy.features.alerts.api.channels import channel_faults
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.storage.catalog.writers.secrets import Unusable
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode, FakeKeyring
 
@@ -226,7 +226,7 @@ async def test_a_channel_says_what_it_lacks(node: ApiNode, api: TestClient, monk
     assert "--host" in (await put(api, "ops", 201, mail="ops@example.com"))["fault"]
     node.settings = node.settings.model_copy(update={"mail_host": "smtp.example.com"})
     assert (await put(api, "ops", mail="ops@example.com"))["fault"] == ""
-    monkeypatch.setattr("dkronpy.notify.kinds.apprise.find_spec", lambda _: None)
+    monkeypatch.setattr("dkronpy.features.alerts.messages.transports.apprise.find_spec", lambda _: None)
     assert "pip install" in (await put(api, "chat", 201, apprise="ntfy://topic"))["fault"]
     (fault,) = channel_faults(node.mirror, node.channels, node.settings)
     assert fault.startswith("channel chat can't send: ")

@@ -10,8 +10,8 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.client import Client, Conflict, NotFound, Refused
-from dkronpy.history.contract import HistoryError
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import HistoryError
 from tests.integration.api.conftest import NOW, create, job, problem
 from tests.integration.api.test_executions import ran
 from tests.support.api_node import NODE, ApiNode

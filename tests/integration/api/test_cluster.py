@@ -10,11 +10,11 @@ import pytest
 from aiohttp.test_utils import TestClient
 from yarl import URL
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.records import Epoch
-from dkronpy.store.contract import Put
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Epoch
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create, events, job, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.memory_store import Fault
@@ -239,7 +239,7 @@ async def test_events(node: ApiNode, api: TestClient) -> None:
 async def test_streams_keep_alive_and_end_with_the_node(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.streams.KEEP_ALIVE", 0.01)
+    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE", 0.01)
     async with api.get("/v1/events") as response:
         while (await response.content.readline()) != b": keep-alive\n":
             pass
@@ -252,7 +252,7 @@ async def test_streams_keep_alive_and_end_with_the_node(
 async def test_disconnects_a_reader_that_does_not_read(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.streams.MAX_WAITING", 200_000)
+    monkeypatch.setattr("dkronpy.api.base.streams.MAX_WAITING", 200_000)
     assert api.server.port is not None
     reader, writer = await asyncio.open_connection("127.0.0.1", api.server.port, limit=1000)
     writer.write(b"GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -270,7 +270,7 @@ async def test_disconnects_a_reader_that_does_not_read(
 
 
 async def test_limits_the_number_of_streams(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.streams.MAX_STREAMS", 1)
+    monkeypatch.setattr("dkronpy.api.base.streams.MAX_STREAMS", 1)
     async with api.get("/v1/events") as response:
         assert response.status == 200
         await problem(await api.get("/v1/events"), 503)

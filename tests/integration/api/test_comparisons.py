@@ -8,13 +8,13 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.comparisons import Comparisons
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
-from dkronpy.model.execution import Execution, Obstacle, Reason, State
-from dkronpy.model.moving import Counterpart, Observation, OldRun, OldScheduler
-from dkronpy.model.records import Cursor, Sweep
-from dkronpy.store.contract import Put
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.features.migration.kinds import COMPARISONS, MOVES
+from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, OldScheduler
+from dkronpy.features.migration.store.comparisons import Comparisons
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import SignedIn

@@ -8,15 +8,15 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.history.contract import HistoryError
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm, Notification
-from dkronpy.model.outage import Flapping, Outage, Problem
-from dkronpy.model.records import Backfill, BackfillPolicy, Drain
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.records import Backfill, BackfillPolicy, Drain
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Alarm, Notification
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.support.api_node import NODE, SEEN, ApiNode
 
@@ -35,7 +35,7 @@ def run(name: str, ago: int, state: State = State.SUCCESS, late: int = 0, node: 
 async def test_overview_reports_an_unavailable_history(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.monitoring.EVERY", 0.0)
+    monkeypatch.setattr("dkronpy.api.cluster.monitoring.EVERY", 0.0)
     assert (await (await api.get("/v1/overview")).json())["history"] == "ok"
 
     async def away(*_: object) -> None:

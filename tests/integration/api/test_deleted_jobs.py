@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.figures import Figures
-from dkronpy.model.job import JobState
-from dkronpy.store.contract import Put
+from dkronpy.core.model.job import JobState
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import Figures
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_executions import listed, ran
 from tests.support.api_node import NODE, ApiNode

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, State
 from tests.integration.api.conftest import NOW, SECOND, create
 from tests.integration.api.test_executions import listed, ran
 from tests.support.api_node import ApiNode

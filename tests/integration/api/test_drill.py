@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.drill import SETTLING, Condition, DrillFault, Strike
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.names import PROBE
-from dkronpy.model.records import Epoch
-from dkronpy.reports.receivers import told_at_end
-from dkronpy.store.contract import Put
+from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Epoch
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.features.drill.model import SETTLING, Condition, DrillFault, Strike
+from dkronpy.features.reports.receivers import told_at_end
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
 from tests.support.api_node import NODE, ApiNode
 

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import JobState
-from dkronpy.model.records import RunRecord
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.job import JobState
+from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.api_node import ApiNode
 
@@ -138,7 +138,7 @@ async def test_waits_until_the_leader_has_counted_the_executions(node: ApiNode, 
 
 
 async def test_says_that_nobody_counts_the_executions(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.imports.COUNT_WAIT", 0.05)
+    monkeypatch.setattr("dkronpy.api.runs.imports.COUNT_WAIT", 0.05)
     await create(api)
     async with api.post(PATH, params={"count": "true"}, json=[ran()]) as response:
         assert "add them again" in await problem(response, 503)

@@ -10,11 +10,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.model.execution import Execution, State, Trigger, Usage
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.output_marks import OutputMarks
-from dkronpy.store.contract import Delete
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, State, Trigger, Usage
+from dkronpy.core.model.runs.output_marks import OutputMarks
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.support.api_node import NODE, ApiNode, api_node
 
@@ -406,7 +406,7 @@ async def test_clear_waits_for_the_leader(node: ApiNode, api: TestClient, monkey
     async with api.delete("/v1/jobs/job1/executions") as response:
         assert (response.status, (await response.json())["success_count"]) == (200, 0)
     await leader
-    monkeypatch.setattr("dkronpy.api.executions.CLEAR_WAIT", 0.01)
+    monkeypatch.setattr("dkronpy.api.runs.executions.CLEAR_WAIT", 0.01)
     async with api.delete("/v1/jobs/job1/executions") as response:
         assert (response.status, (await response.json())["name"]) == (202, "job1")
     assert "job1" in node.mirror.clears

@@ -7,9 +7,9 @@ import yaml
 from aiohttp.test_utils import TestClient
 from openapi_spec_validator import validate
 
-from dkronpy.model import executors
-from dkronpy.model.member import EXECUTORS, Member, MemberStatus
-from dkronpy.model.options import Description, Option, OptionType
+from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option, OptionType
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import NODE, ApiNode
 

@@ -8,15 +8,15 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model import executors
-from dkronpy.model.execution import Execution, Obstacle, Origin, ParentRun, Reason, State, Trigger
-from dkronpy.model.figures import RunMark
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.options import Description
-from dkronpy.model.records import Cursor, Sweep
-from dkronpy.planning.missing_nodes import Blocker
-from dkronpy.store.contract import Put
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Origin, ParentRun, Reason, State, Trigger
+from dkronpy.core.model.runs.figures import RunMark
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description
+from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_executions import ran
 from tests.support.api_node import NODE, ApiNode

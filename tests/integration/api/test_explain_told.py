@@ -9,14 +9,14 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.catalog.alert_kinds import NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Flapping, Occasion, Outage, Problem
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE
-from dkronpy.store.contract import Put
+from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE
+from dkronpy.features.alerts.kinds import NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create, problem
 from tests.integration.api.test_explain import explain
 from tests.support.api_node import NODE, ApiNode

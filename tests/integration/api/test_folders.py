@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.schedule import local_zone
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.schedule import local_zone
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.api_node import NODE, SEEN, ApiNode
 

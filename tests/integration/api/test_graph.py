@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import ParentRun
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import Delete, Guard, Operation
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.store.contract import Delete, Guard, Operation
 from tests.integration.api.conftest import NOW, create, job, problem
 from tests.support.api_node import ApiNode
 
@@ -133,8 +133,8 @@ async def test_the_graph(node: ApiNode, api: TestClient) -> None:
 
 
 async def test_limits_the_number_of_dependents(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.catalog.jobs.MAX_DEPENDENTS", 2)
-    monkeypatch.setattr("dkronpy.api.definitions.MAX_DEPENDENTS", 2)
+    monkeypatch.setattr("dkronpy.storage.catalog.writers.jobs.MAX_DEPENDENTS", 2)
+    monkeypatch.setattr("dkronpy.api.jobs.validation.MAX_DEPENDENTS", 2)
     await create(api, "load")
     for name in ("a", "b"):
         await create(api, name, schedule="", parent_job="load")

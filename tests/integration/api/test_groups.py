@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, Reason, State
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.api_node import ApiNode
 

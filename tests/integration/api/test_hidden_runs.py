@@ -10,13 +10,13 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.api import period
-from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Alarm, Notification, Subject
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.store.contract import Put
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.dashboard.api import period
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create
 from tests.support.api_node import NODE, ApiNode, api_node
 from tests.support.signed_in import TOKENS, Person, SignedIn

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog import receipts
 from dkronpy.client import AsyncClient, Unavailable
-from dkronpy.model.member import Member
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.storage.catalog.writers import receipts
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.integration.api.test_backfills import at, ready
 from tests.support.api_node import ApiNode, api_node

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State
+from dkronpy.core.model.runs.execution import Execution, State
 from tests.integration.api.conftest import NOW, create, events, job, problem
 from tests.support.api_node import ApiNode
 

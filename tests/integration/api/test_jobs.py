@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import JobStatus
-from dkronpy.store.contract import MAX_BYTES
+from dkronpy.core.model.job import JobStatus
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.store.contract import MAX_BYTES
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.api_node import NODE, ApiNode
 

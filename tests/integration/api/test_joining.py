@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.alarms import open_alarms
-from dkronpy.gossip.gossip import KeyReport
-from dkronpy.model.job import Job
-from dkronpy.model.member import EXECUTORS, Member
-from dkronpy.model.notification import Alarm
-from dkronpy.model.untagged import ANY_SERVER
+from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import EXECUTORS, Member
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.model.untagged import ANY_SERVER
+from dkronpy.features.alerts.store.alarms import open_alarms
 from tests.integration.api.conftest import NOW, create, problem
 from tests.integration.api.test_keyring import KEY, TOKENS
 from tests.support.api_node import NODE, ApiNode, FakeKeyring
@@ -87,7 +87,7 @@ async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNod
 
 
 async def test_many_jobs_take_several_requests(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.untagged.MOST_CHANGED", 25)
+    monkeypatch.setattr("dkronpy.features.alerts.api.untagged.MOST_CHANGED", 25)
     for number in range(26):
         await create(api, f"job{number}")
     answers = [await choose(api, "one"), await choose(api, "one")]

@@ -8,9 +8,9 @@ import hashlib
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.config import Scope, Token
-from dkronpy.gossip.gossip import KeyReport
-from dkronpy.replication.files import Membership, Seat, Stage
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.cluster.replication.files import Membership, Seat, Stage
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, FakeKeyring
 

@@ -13,14 +13,14 @@ from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
 from dkronpy.api.app import UPKEEP
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.standby import bulletin, pairing_of
-from dkronpy.catalog.standby_kinds import PAIRING
-from dkronpy.config import Scope, Token
-from dkronpy.model.standby import Inquiry, Pairing, Stance
-from dkronpy.standby.copier import Copier
-from dkronpy.store.contract import Delete, Put
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.features.standby.copier import Copier
+from dkronpy.features.standby.kinds import PAIRING
+from dkronpy.features.standby.model import Inquiry, Pairing, Stance
+from dkronpy.features.standby.store import bulletin, pairing_of
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import SECOND, problem
 from tests.integration.api.test_sign_in import browser, change, sign_in
 from tests.support.api_node import ApiNode, api_node

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.config import Scope, Token
-from dkronpy.leader.upkeep import delete_records
-from dkronpy.model.execution import Trigger
-from dkronpy.model.times import rfc3339
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.cluster.leader.maintenance import delete_records
+from dkronpy.core.model.runs.execution import Trigger
+from dkronpy.core.values.times import rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.api_node import ApiNode, api_node
 from tests.support.memory_store import MemoryData, MemoryStore
@@ -194,7 +194,7 @@ async def test_links_are_not_logged(
 
     with caplog.at_level(logging.DEBUG):
         await api.post(made["path"])
-        monkeypatch.setattr("dkronpy.catalog.requests.Links.use", fail)
+        monkeypatch.setattr("dkronpy.storage.catalog.writers.requests.Links.use", fail)
         await problem(await api.post(made["path"]), 500)
     logged = [f"{record.getMessage()} {vars(record)}" for record in caplog.records if record.name.startswith("dkronpy")]
     assert [line for line in logged if "a signed link has triggered a run" in line and made["id"] in line]

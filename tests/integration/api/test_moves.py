@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.moves import moving_jobs
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.features.migration.cutover import switcher
+from dkronpy.features.migration.cutover.switcher import Switcher
 from dkronpy.features.migration.health import switch_faults
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.member import Member
-from dkronpy.model.moving import Errand, Findings, Question, Switched
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.moving import switcher
-from dkronpy.moving.switcher import Switcher
+from dkronpy.features.migration.model.move import Errand, Findings, Question, Switched
+from dkronpy.features.migration.store.moves import moving_jobs
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import SignedIn

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.member import Member, MemberStatus
+from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.integration.api.conftest import create, problem
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import SignedIn

@@ -7,11 +7,11 @@ from typing import Any
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.catalog.alert_kinds import NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Flapping, Occasion, Outage, Problem
-from dkronpy.store.contract import Put
+from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem
+from dkronpy.features.alerts.kinds import NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import SignedIn

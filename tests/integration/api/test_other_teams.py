@@ -12,15 +12,15 @@ from urllib.parse import quote, urlencode
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.api.events import NAMES
-from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Alarm, Notification, Subject
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.records import Backfill, BackfillPolicy
-from dkronpy.model.times import rfc3339
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.records import Backfill, BackfillPolicy
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject
+from dkronpy.features.dashboard.api.events import NAMES
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, job
 from tests.support.api_node import NODE, ApiNode
 from tests.support.operations import Operation, operations

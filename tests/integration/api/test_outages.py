@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import period
-from dkronpy.catalog.alert_kinds import ALARMS
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import encode
-from dkronpy.model.notification import Alarm
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import HOUR, MINUTE
-from dkronpy.store.contract import Put, StoreError
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import HOUR, MINUTE
+from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.dashboard.api import period
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.store.contract import Put, StoreError
 from tests.integration.api.conftest import NOW, create
 from tests.integration.api.test_silences import BROKEN, read
 from tests.support.api_node import ApiNode

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import pause
-from dkronpy.history.contract import HistoryError
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import HOUR, MINUTE
+from dkronpy.api.cluster import pause
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import HOUR, MINUTE
+from dkronpy.storage.history.contract import HistoryError
 from tests.integration.api.conftest import NOW, create
 from tests.support.api_node import ApiNode
 

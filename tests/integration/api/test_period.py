@@ -6,11 +6,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import period
 from dkronpy.client import AsyncClient
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.times import rfc3339
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.dashboard.api import period
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import NODE, ApiNode
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.config import Scope, Token
-from dkronpy.model.external_runs import HostReport
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.core.model.runs.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_records import external
 from tests.support.api_node import ApiNode

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.keys import encode
-from dkronpy.store.contract import Put
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import create, problem
 from tests.support.api_node import ApiNode
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State, Usage
-from dkronpy.model.external_runs import HostReport
+from dkronpy.core.model.runs.execution import Execution, State, Usage
+from dkronpy.core.model.runs.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import ApiNode
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.limits import Limits
-from dkronpy.model.member import Member
-from dkronpy.store.contract import Put
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import create, job
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import SignedIn

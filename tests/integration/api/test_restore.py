@@ -9,7 +9,7 @@ import pytest
 from aiohttp import FormData
 from aiohttp.test_utils import TestClient
 
-from dkronpy.store.contract import Delete
+from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.history.store.history import StoreHistory
+from dkronpy.storage.history.store.history import StoreHistory
 from tests.support.api_node import api_node
 from tests.support.memory_store import MemoryStore
 

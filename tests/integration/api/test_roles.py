@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.access import Need
+from dkronpy.core.model.auth.roles import Need
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import SignedIn

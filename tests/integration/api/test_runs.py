@@ -9,14 +9,14 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.alert_kinds import NOTIFICATIONS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.records import RunRecord, TriggerRecord
-from dkronpy.model.times import rfc3339
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.records import RunRecord, TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, Origin, ParentRun, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.alerts.kinds import NOTIFICATIONS
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.integration.api.test_execution_import import ran as imported
 from tests.integration.api.test_executions import listed, ran

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.saved_view import MAX_ADDRESS, MAX_VIEWS
+from dkronpy.features.dashboard.model import MAX_ADDRESS, MAX_VIEWS
 from tests.integration.api.conftest import create, problem
 from tests.support.signed_in import Person, SignedIn
 

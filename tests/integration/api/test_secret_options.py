@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.options.processors import PROCESSORS
 from dkronpy.executors.found import installed
-from dkronpy.model import executors
-from dkronpy.model.options import Description, Option, OptionType
-from dkronpy.model.processors import PROCESSORS
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import SignedIn

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.access import Caller
-from dkronpy.api.callers import Callers
-from dkronpy.catalog.secrets import Unusable
-from dkronpy.config import Settings
-from dkronpy.model.access import Access, Level, Role
+from dkronpy.api.auth.callers import Callers
+from dkronpy.api.base.access import Caller
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.auth.roles import Access, Level, Role
+from dkronpy.storage.catalog.writers.secrets import Unusable
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode, FakeKeyring
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.config import Scope, Token
+from dkronpy.cluster.config import Scope, Token
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode, api_node
 

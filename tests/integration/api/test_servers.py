@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.files import Membership, Seat, Stage
-from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Membership, Seat, Stage
+from dkronpy.cluster.replication.rules import EtcdState, Standing
+from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.schedule import local_zone
+from dkronpy.core.schedule import local_zone
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode
 

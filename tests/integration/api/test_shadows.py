@@ -9,15 +9,15 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
-from dkronpy.api import period
-from dkronpy.api.activity import changes
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Obstacle, Reason, State
-from dkronpy.model.job import Edit, Handover, Job, JobStatus
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.records import Cursor
-from dkronpy.model.times import rfc3339
-from dkronpy.store.contract import Put
+from dkronpy.api.jobs.activity import changes
+from dkronpy.core.model.job import Edit, Handover, Job, JobStatus
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.dashboard.api import period
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.api_node import NODE, ApiNode
 

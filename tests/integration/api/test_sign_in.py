@@ -12,8 +12,8 @@ from aiohttp import ClientResponse, CookieJar
 from aiohttp.test_utils import TestClient, TestServer
 from joserfc.jwk import RSAKey
 
-from dkronpy.config import Settings
-from dkronpy.model.access import Level, Role
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.auth.roles import Level, Role
 from tests.integration.api.conftest import SECOND, job, problem
 from tests.support.api_node import ApiNode, api_node
 from tests.support.identity_provider import IdentityProvider, identity_provider
@@ -293,7 +293,7 @@ async def test_the_clock_of_the_provider_may_differ(api: TestClient, provider: I
 async def test_new_keys_of_the_provider_are_found(
     api: TestClient, provider: IdentityProvider, monkeypatch: Any
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.sign_in.provider.KEYS_APART", 0.0)
+    monkeypatch.setattr("dkronpy.api.auth.oidc.provider.KEYS_APART", 0.0)
     assert (await sign_in(api)).status == 302
     assert (await sign_in(api)).status == 302
     assert provider.asked.count("/keys") == 1

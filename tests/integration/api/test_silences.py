@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog import silences
-from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.model.outage import Flapping, Outage, Problem
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE
+from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE
+from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.features.alerts.store import silences
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import Person, SignedIn

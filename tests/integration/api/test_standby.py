@@ -14,22 +14,22 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.dashboard_kinds import VIEWS
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.standby import pairing_of
-from dkronpy.catalog.standby_kinds import DELETIONS
-from dkronpy.config import Scope, Token
-from dkronpy.model.access import Level, Role
-from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress
-from dkronpy.model.standby import BY, Bulletin, Inquiry, Stance
-from dkronpy.model.units import DAY
-from dkronpy.standby.copier import Copier
-from dkronpy.standby.partner import Partner
-from dkronpy.standby.rules import Copied, Setback
-from dkronpy.store.contract import Delete, Put
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.job import Job, JobState, JobStatus
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.core.values.units import DAY
+from dkronpy.features.dashboard.kinds import VIEWS
+from dkronpy.features.standby.copier import Copier
+from dkronpy.features.standby.kinds import DELETIONS
+from dkronpy.features.standby.model import BY, Bulletin, Inquiry, Stance
+from dkronpy.features.standby.partner import Partner
+from dkronpy.features.standby.rules import Copied, Setback
+from dkronpy.features.standby.store import pairing_of
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import job
 from tests.support.api_node import ApiNode, api_node
 from tests.support.processes import free_port
@@ -125,7 +125,7 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
 async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
     regions: Regions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.standby.copier.PAGE", 2)
+    monkeypatch.setattr("dkronpy.features.standby.copier.PAGE", 2)
     mine, sent = pairing_of(regions.west.mirror), []
     assert mine is not None
     for name in "abcde":

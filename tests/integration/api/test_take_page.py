@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.model.outage import Flapping, Outage, Problem
-from dkronpy.model.units import DAY, HOUR, MINUTE
+from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.values.units import DAY, HOUR, MINUTE
+from dkronpy.features.alerts.kinds import SILENCES
 from tests.integration.api.conftest import NOW, recorded
 from tests.support.api_node import ApiNode
 from tests.support.signed_in import SignedIn

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from dkronpy.catalog import silences
-from dkronpy.catalog.alert_kinds import ALARMS
-from dkronpy.catalog.keys import encode
-from dkronpy.model.member import Member
-from dkronpy.model.notification import Alarm
-from dkronpy.store.contract import Put
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.store import silences
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, events, job
 from tests.support.api_node import NODE
 from tests.support.signed_in import Person, SignedIn

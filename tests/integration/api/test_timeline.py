@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import timeline
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.member import Member
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import DAY, MINUTE, SECOND
-from dkronpy.planning.timeline import tracks
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import DAY, MINUTE, SECOND
+from dkronpy.features.whatif.api import timeline
+from dkronpy.features.whatif.timeline import tracks
 from tests.integration.api.conftest import SignedIn, create, problem
 from tests.support.api_node import NODE, ApiNode
 

@@ -17,9 +17,9 @@ from aiohttp.test_utils import make_mocked_request
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from dkronpy.agent.listening import listen
-from dkronpy.api.auth import HttpsFiles, Tls
+from dkronpy.api.auth.origin import HttpsFiles, Tls
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
-from dkronpy.tls.pem import BadCertificate
+from dkronpy.util.tls.pem import BadCertificate
 from tests.support.api_node import api_node
 from tests.support.certificates import HOUR, Authority
 from tests.support.processes import HOST, free_port
@@ -137,7 +137,7 @@ def test_only_this_machine_may_use_plain_http(folder: Path, caller: str, admitte
 
 async def test_no_request_fails_while_certificates_are_renewed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request has its own connection. Now and then, the files don't match for a moment, or are broken."""
-    monkeypatch.setattr("dkronpy.tls.port.INTERVAL", 0.01)
+    monkeypatch.setattr("dkronpy.util.tls.port.INTERVAL", 0.01)
     authority = Authority()
     authority.write(folder)
     authority.issue(folder, "server", ends=timedelta(days=30))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.accounts import APART, REMEMBERED
+from dkronpy.storage.catalog.writers.accounts import APART, REMEMBERED
 from tests.integration.api.conftest import NOW, SECOND, problem
 from tests.support.api_node import api_node
 from tests.support.memory_store import MemoryStore

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import runs
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.records import TriggerRecord
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import Delete
+from dkronpy.api.runs import routes
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.api_node import ApiNode
 
@@ -103,7 +103,7 @@ async def test_cancel_a_trigger(api: TestClient, node: ApiNode, cancelled: bool)
 async def test_cancel_a_trigger_without_a_leader(
     api: TestClient, node: ApiNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runs, "CANCEL_WAIT", 0.05)
+    monkeypatch.setattr(routes, "CANCEL_WAIT", 0.05)
     await create(api)
     async with api.post("/v1/jobs/job1/run", json={"at": rfc3339(NOW + 60 * SECOND)}) as response:
         group = (await response.json())["run"]["group"]

@@ -9,9 +9,9 @@ from weakref import ref
 
 import pytest
 
-from dkronpy.api.access import CALLER, Caller, Visibilities
-from dkronpy.model.access import Access, Level, Role
-from dkronpy.model.execution import Execution, ParentRun, Reason, State
+from dkronpy.api.base.access import CALLER, Caller, Visibilities
+from dkronpy.core.model.auth.roles import Access, Level, Role
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import Person, SignedIn
@@ -176,7 +176,7 @@ async def test_events_about_runs(node: ApiNode, ben: Person, signed_in: SignedIn
 async def test_streams_end_when_the_roles_change(
     admin: Person, ben: Person, monkeypatch: pytest.MonkeyPatch, change: tuple[str, str, Any]
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.streams.KEEP_ALIVE", 0.01)
+    monkeypatch.setattr("dkronpy.api.base.streams.KEEP_ALIVE", 0.01)
     async with ben.get("/v1/events") as response, asyncio.timeout(60):
         for _ in range(3):
             while (await response.content.readline()) != b": keep-alive\n":

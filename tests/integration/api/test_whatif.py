@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import whatif
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.whatif.api import whatif
 from tests.integration.api.conftest import SignedIn, create, job, problem
 from tests.support.api_node import NODE, ApiNode
 

@@ -10,22 +10,11 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.backup.file import BackupError, BackupWriter, Line, Run, Value
-from dkronpy.backup.restore import AHEAD, restore
-from dkronpy.backup.take import WHOLE, take
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.dsari.model import FileMark, SourceRecord
-from dkronpy.history.contract import AuditQuery, History, Query
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.activity import AuditEntry
-from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
-from dkronpy.model.credentials import Link, LinkSecret, WebSession
-from dkronpy.model.differences import Difference
-from dkronpy.model.execution import Execution, Origin, OutputChunk, State, Trigger
-from dkronpy.model.figures import Figures, JobFigures
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import (
+from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.auth.credentials import Link, LinkSecret, WebSession
+from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import (
     Backfill,
     BackfillPolicy,
     BackfillProgress,
@@ -39,7 +28,18 @@ from dkronpy.model.records import (
     Sweep,
     TriggerRecord,
 )
-from dkronpy.store.contract import Put, Store
+from dkronpy.core.model.runs.execution import Execution, Origin, OutputChunk, State, Trigger
+from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.core.values.differences import Difference
+from dkronpy.features.dsari.model import FileMark, SourceRecord
+from dkronpy.storage.backup.file import BackupError, BackupWriter, Line, Run, Value
+from dkronpy.storage.backup.restore import AHEAD, restore
+from dkronpy.storage.backup.take import WHOLE, take
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.history.contract import AuditQuery, History, Query
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.history.store.history import StoreHistory
+from dkronpy.storage.store.contract import Put, Store
 from tests.conftest import sample
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore

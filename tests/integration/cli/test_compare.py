@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.integration.cli.conftest import Dkron
 from tests.support.fake_api import serving
 from tests.support.processes import HOST, Agent

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy import logs
 from dkronpy.cli.main import main
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.metrics.job_metrics import fold
-from dkronpy.model.figures import Figures, JobFigures
+from dkronpy.cluster.metrics.job_metrics import fold
+from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.util import logs
 from tests.support.processes import free_port
 from tests.support.waiting import until
 

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.importing.changes import ChangeKind
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.plan import Plan, carry_out, plans
-from dkronpy.importing.sides import Sides
-from dkronpy.model.moving import Counterpart, OldScheduler
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.importer.plan import Plan, carry_out, plans
+from dkronpy.features.migration.importer.sides import Sides
+from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from tests.integration.cli.conftest import Dkron
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until

@@ -5,9 +5,9 @@ import os
 import pytest
 from gcloud.aio.auth import token
 
-from dkronpy.discovery import azure, digitalocean, gce, hetzner
-from dkronpy.discovery.lines import parse_line
-from dkronpy.discovery.search import provider_module
+from dkronpy.cluster.discovery import azure, digitalocean, gce, hetzner
+from dkronpy.cluster.discovery.lines import parse_line
+from dkronpy.cluster.discovery.search import provider_module
 from tests.support.cloud_api import cloud_api
 
 _OF_THE_MACHINE = ("AWS_", "ARM_", "AZURE_", "CLOUDSDK_", "ECS_", "GCLOUD_", "GOOGLE_", "HCLOUD_", "KUBERNETES_")

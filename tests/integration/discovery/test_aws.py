@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl
 import pytest
 from aiohttp import web
 
-from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.cluster.discovery.providers import DiscoveryError
 
 TAGGED = "provider=aws tag_key=role tag_value=dkron"
 KEYS = "access_key_id=AKID secret_access_key=s3cret"

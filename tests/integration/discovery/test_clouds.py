@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl
 import pytest
 from aiohttp import web
 
-from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.cluster.discovery.providers import DiscoveryError
 
 TOKEN = {"access_token": "granted", "expires_in": 3599}
 

@@ -8,7 +8,7 @@ from base64 import b64encode
 import pytest
 from aiohttp import web
 
-from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.cluster.discovery.providers import DiscoveryError
 from dkronpy.executors.kubernetes import options
 from tests.support.certificates import equip, make_certificates
 from tests.support.cloud_api import PODS, cloud_api, pod, write_kubeconfig

@@ -12,9 +12,9 @@ from tests.support.sandbox import own_network
 
 SCENE = """
 import asyncio, json, sys
-from dkronpy.discovery import mdns
-from dkronpy.discovery.lines import parse_line
-from dkronpy.discovery.providers import Endpoint
+from dkronpy.cluster.discovery import mdns
+from dkronpy.cluster.discovery.lines import parse_line
+from dkronpy.cluster.discovery.providers import Endpoint
 
 async def main():
     ours, theirs = (parse_line(f"provider=mdns service={name} timeout=1s") for name in (sys.argv[1], "_other._tcp"))

@@ -9,10 +9,10 @@ import sys
 import pytest
 from aiohttp import web
 
-from dkronpy.discovery import providers
-from dkronpy.discovery.lines import parse_line
-from dkronpy.discovery.providers import PROVIDERS, DiscoveryError, Endpoint
-from dkronpy.discovery.search import ProviderSearch, provider_module
+from dkronpy.cluster.discovery import providers
+from dkronpy.cluster.discovery.lines import parse_line
+from dkronpy.cluster.discovery.providers import PROVIDERS, DiscoveryError, Endpoint
+from dkronpy.cluster.discovery.search import ProviderSearch, provider_module
 from tests.support.cloud_api import PODS, pod, write_kubeconfig
 from tests.support.processes import HOST
 
@@ -48,7 +48,7 @@ async def test_a_silent_provider(tmp_path, monkeypatch, caplog):
 
 
 def test_a_missing_library(monkeypatch):
-    monkeypatch.delitem(sys.modules, "dkronpy.discovery.mdns", raising=False)
+    monkeypatch.delitem(sys.modules, "dkronpy.cluster.discovery.mdns", raising=False)
     monkeypatch.setitem(sys.modules, "zeroconf", None)
     with pytest.raises(DiscoveryError, match=r"pip install 'dkronpy\[mdns\]'"):
         provider_module(parse_line("provider=mdns service=_dkron._tcp"))
@@ -57,5 +57,5 @@ def test_a_missing_library(monkeypatch):
 def test_an_agent_loads_no_provider():
     script = "import sys, dkronpy.agent.startup; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "dkronpy.discovery.search" in modules
-    assert {f"dkronpy.discovery.{name}" for name in PROVIDERS}.isdisjoint(modules)
+    assert "dkronpy.cluster.discovery.search" in modules
+    assert {f"dkronpy.cluster.discovery.{name}" for name in PROVIDERS}.isdisjoint(modules)

@@ -16,13 +16,13 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.dsari import job_watcher as module
-from dkronpy.dsari.config_files import read
-from dkronpy.dsari.job_watcher import JobWatcher
-from dkronpy.dsari.kinds import SOURCES
-from dkronpy.dsari.model import SourceReport, SourceState
-from dkronpy.dsari.sources import Sources
-from dkronpy.store.contract import Unavailable
+from dkronpy.features.dsari import job_watcher as module
+from dkronpy.features.dsari.config_files import read
+from dkronpy.features.dsari.job_watcher import JobWatcher
+from dkronpy.features.dsari.kinds import SOURCES
+from dkronpy.features.dsari.model import SourceReport, SourceState
+from dkronpy.features.dsari.sources import Sources
+from dkronpy.storage.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, api_node
 from tests.support.memory_store import MemoryStore

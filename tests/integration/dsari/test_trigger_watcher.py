@@ -18,18 +18,18 @@ from typing import Any
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.requests import Requests
-from dkronpy.dsari import trigger_watcher
-from dkronpy.dsari.kinds import FILE_MARKS
-from dkronpy.dsari.trigger_watcher import Claim, TriggerDirectory, TriggerWatcher, Waiting
-from dkronpy.model.execution import Trigger
-from dkronpy.model.job import Job
-from dkronpy.model.parameter import Parameter, ParameterType
-from dkronpy.model.records import TriggerRecord
-from dkronpy.store.contract import Guard, Operation
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.parameter import Parameter, ParameterType
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import Trigger
+from dkronpy.features.dsari import trigger_watcher
+from dkronpy.features.dsari.kinds import FILE_MARKS
+from dkronpy.features.dsari.trigger_watcher import Claim, TriggerDirectory, TriggerWatcher, Waiting
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writers.requests import Requests
+from dkronpy.storage.store.contract import Guard, Operation
 from tests.support.memory_store import MemoryData, MemoryStore
 
 

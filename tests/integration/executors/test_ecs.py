@@ -11,7 +11,7 @@ import pytest
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.ecs import aws, running
 from dkronpy.executors.found import find, read
-from dkronpy.runner.process import MARK
+from dkronpy.runner.system.process import MARK
 from tests.support.ecs import LOST, REGION, as_aws, container, error, new_cluster, write
 
 pytestmark = pytest.mark.needs("moto_server")

@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from gcloud.aio.auth import token
 from gcloud.aio.pubsub import publisher_client
 
+from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
-from dkronpy.model.order import Order
 from tests.support.pubsub_server import HOST, pubsub_server, service_account
 
 TOPIC = "projects/p/topics/t"

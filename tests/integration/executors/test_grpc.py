@@ -10,8 +10,8 @@ import grpc
 import msgspec
 import pytest
 
+from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
-from dkronpy.model.order import Order
 from tests.support.certificates import make_certificates
 from tests.support.grpc_server import HOST, grpc_server
 

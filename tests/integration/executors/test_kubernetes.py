@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from dkronpy.model.order import Order
+from dkronpy.core.model.nodes.order import Order
 from tests.support.kubelet import Kubelet, running_kubelet
 from tests.support.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
 from tests.support.proxy import Proxy

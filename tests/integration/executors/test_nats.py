@@ -12,8 +12,8 @@ import nats
 import pytest
 from nats.js.api import DiscardPolicy
 
+from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
-from dkronpy.model.order import Order
 from tests.support.brokers import PASSWORD, USER, Nats, SecureNats, when_sending
 
 pytestmark = pytest.mark.needs("nats-server")

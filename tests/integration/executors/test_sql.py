@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.sql.executor import Sql, SqlOptions
-from dkronpy.history.mysql.history import connect_options
+from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.databases import MariaDb, Postgres, fresh
 from tests.support.servers import shared
 

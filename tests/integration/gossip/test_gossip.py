@@ -19,9 +19,9 @@ import msgspec
 import pytest
 import uvloop
 
-from dkronpy.gossip import gossip as gossip_module
-from dkronpy.gossip.codec.framing import PushPull, Refusal, StreamReader, make_stream, read_packet
-from dkronpy.gossip.codec.messages import (
+from dkronpy.cluster.gossip import gossip as gossip_module
+from dkronpy.cluster.gossip.codec.framing import PushPull, Refusal, StreamReader, make_stream, read_packet
+from dkronpy.cluster.gossip.codec.messages import (
     Ack,
     Address,
     Alive,
@@ -32,13 +32,13 @@ from dkronpy.gossip.codec.messages import (
     encode_message,
     ip_bytes,
 )
-from dkronpy.gossip.context import GossipError, NameTakenError, SendPacket, UnreachableError
-from dkronpy.gossip.driver import Driver
-from dkronpy.gossip.files import GossipFiles, Remembered
-from dkronpy.gossip.gossip import Gossip, GossipSettings
-from dkronpy.gossip.profile import LOCAL
-from dkronpy.model.member import MemberStatus
-from dkronpy.model.units import SECOND, parse_duration
+from dkronpy.cluster.gossip.context import GossipError, NameTakenError, SendPacket, UnreachableError
+from dkronpy.cluster.gossip.driver import Driver
+from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.cluster.gossip.gossip import Gossip, GossipSettings
+from dkronpy.cluster.gossip.profile import LOCAL
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.values.units import SECOND, parse_duration
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 from tests.support.machine import measured
@@ -502,7 +502,7 @@ async def test_hundreds_of_nodes_can_connect_at_once(tmp_path: Path) -> None:
 
 
 async def test_silent_connections_are_limited_and_dropped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.gossip.driver._MAX_STREAMS", 128)
+    monkeypatch.setattr("dkronpy.cluster.gossip.driver._MAX_STREAMS", 128)
     profile = msgspec.structs.replace(FAST, stream_timeout=parse_duration("2s"))
     async with our_node(tmp_path, "n1", profile=profile) as node:
         idle = [await asyncio.open_connection(*node.address) for _ in range(128)]

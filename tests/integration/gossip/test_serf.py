@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from dkronpy.gossip.profile import LOCAL
-from dkronpy.model.member import MemberStatus
+from dkronpy.cluster.gossip.profile import LOCAL
+from dkronpy.core.model.nodes.member import MemberStatus
 from tests.support.serf import OurNode, SerfAgent, our_node, serf_agent, serf_options
 from tests.support.waiting import eventually
 

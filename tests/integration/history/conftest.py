@@ -13,13 +13,13 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mysql.history import MysqlHistory, connect_options
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.server import ServerHistory
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.storage.history.mongodb.history import MongoHistory
+from dkronpy.storage.history.mysql.history import MysqlHistory, connect_options
+from dkronpy.storage.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.server import ServerHistory
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.history.store.history import StoreHistory
 from tests.conftest import sample
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.etcd import Etcd
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Generator, Iterator
     from contextlib import AbstractAsyncContextManager
 
-    from dkronpy.history.contract import History, OutputLimit
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.history.contract import History, OutputLimit
+    from dkronpy.storage.store.contract import Store
 
     Make = Callable[..., AbstractAsyncContextManager[History]]
 

@@ -10,12 +10,12 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
-from dkronpy.history.options import HistoryOptions
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.server import HistoryAway
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.mongodb.history import MongoHistory
+from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
+from dkronpy.storage.history.options import HistoryOptions
+from dkronpy.storage.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.server import HistoryAway
 from tests.integration.history.conftest import T0, ran
 from tests.support.certificates import Authority
 from tests.support.databases import NOBODY, Database, MariaDb, MongoDb, Postgres, fresh

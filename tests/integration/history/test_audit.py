@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.history.contract import AuditQuery
-from dkronpy.model.activity import AuditEntry
-from dkronpy.model.differences import Difference
+from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.values.differences import Difference
+from dkronpy.storage.history.contract import AuditQuery
 from tests.integration.history.conftest import HISTORIES, SECOND, T0, making
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Iterator
 
-    from dkronpy.history.contract import AuditLog, History
+    from dkronpy.storage.history.contract import AuditLog, History
     from tests.integration.history.conftest import Make
 
 VALUES = (Difference("groups", ["Küche\0"], None), Difference("tags.$a", 1, [{"b.c": True}]))

@@ -8,9 +8,9 @@ import itertools
 import msgspec
 import pytest
 
-from dkronpy.history.contract import DayCount, History, Query, decode_cursor
-from dkronpy.history.rules import ENDED
-from dkronpy.model.execution import RECALLED, Execution, State, Trigger
+from dkronpy.core.model.runs.execution import RECALLED, Execution, State, Trigger
+from dkronpy.storage.history.contract import DayCount, History, Query, decode_cursor
+from dkronpy.storage.history.rules import ENDED
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 FULL_RECORD = Execution(

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.history.contract import Query, Retention
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import Query, Retention
 from tests.integration.history.conftest import T0, ran
 
 if TYPE_CHECKING:
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
 
 UUID = "7c9e6679-7425-40de-944b-e07fc1f90ae7"
 

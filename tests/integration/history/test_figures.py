@@ -5,12 +5,12 @@ from __future__ import annotations
 import random
 from typing import TYPE_CHECKING
 
-from dkronpy.history.contract import Query
-from dkronpy.model.figures import Figures, JobFigures, RunMark
+from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.storage.history.contract import Query
 from tests.integration.history.conftest import T0, ran
 
 if TYPE_CHECKING:
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
 
 
 def of(job: str, origin: int, changes: int, size: int = 0) -> JobFigures:

@@ -7,12 +7,12 @@ from unittest.mock import AsyncMock
 
 import msgspec
 
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import History, Query
-from dkronpy.leader.history_writer import BATCH, HistoryWriter
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.order import ExecutionStatus, Inventory
-from dkronpy.planning.results import OUT_OF_CONTACT, lost
+from dkronpy.cluster.leader.history_writer import BATCH, HistoryWriter
+from dkronpy.core.model.nodes.order import ExecutionStatus, Inventory
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.planner.results import OUT_OF_CONTACT, lost
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.history.contract import History, Query
 
 
 def given_up(job: str, group: int = 5, *, at: int = 90, error: str = OUT_OF_CONTACT, **changes: object) -> Execution:

@@ -13,15 +13,15 @@ import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
-from dkronpy.history.contract import DayCount, Query, Retention
-from dkronpy.model.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.storage.history.contract import DayCount, Query, Retention
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, ran
 from tests.support.memory_history import MemoryHistory
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
     from tests.integration.history.conftest import Make
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from dkronpy.history.contract import History, StoredOutput
-from dkronpy.model.retention import NO_LIMIT
+from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.storage.history.contract import History, StoredOutput
 from tests.integration.history.conftest import T0, piece, ran
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import asyncpg
 import pytest
 
-from dkronpy.history.contract import Query
-from dkronpy.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.postgresql.history import PostgresHistory
 from tests.integration.history.conftest import T0, piece, ran
 from tests.support.databases import PgBouncer, Postgres, fresh
 from tests.support.servers import shared

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.history.contract import StoredOutput
-from dkronpy.model.execution import State
-from dkronpy.model.retention import NO_LIMIT
+from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import StoredOutput
 from tests.integration.history.conftest import T0, piece, ran
 
 if TYPE_CHECKING:
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
     from tests.integration.history.conftest import Make
 
 RUN = ran("a", T0, output_size=30)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.history.contract import NONE_OWN, DayCount, History, Query, Retention
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.fields import validated
-from dkronpy.model.retention import Kept, limits
+from dkronpy.core.model.retention import Kept, limits
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.fields import validated
+from dkronpy.storage.history.contract import NONE_OWN, DayCount, History, Query, Retention
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 if TYPE_CHECKING:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.history.contract import History, Query
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import History, Query
 from tests.integration.history.conftest import SECOND, T0, idle, ran
 
 

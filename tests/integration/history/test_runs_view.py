@@ -12,10 +12,10 @@ import asyncmy
 import msgspec
 import pytest
 
-from dkronpy.history.mysql.history import MysqlHistory
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.model.execution import Execution, Origin, State, Trigger
+from dkronpy.core.model.runs.execution import Execution, Origin, State, Trigger
+from dkronpy.storage.history.mysql.history import MysqlHistory
+from dkronpy.storage.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.sqlite.history import SqliteHistory
 from tests.integration.history.conftest import SECOND, T0, InMariaDb, InPostgres, idle, piece, ran
 from tests.support.databases import MariaDb, fresh
 from tests.support.forked import ROOT
@@ -24,7 +24,7 @@ from tests.support.servers import shared
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
     from tests.integration.history.conftest import Make
 
 AT = datetime.fromtimestamp(T0 / SECOND, UTC)

@@ -5,15 +5,15 @@ from __future__ import annotations
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.history.contract import Query
-from dkronpy.history.search import Criteria, search
-from dkronpy.model.execution import State, Trigger
+from dkronpy.core.model.runs.execution import State, Trigger
+from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.search import Criteria, search
 from tests.integration.history.conftest import SECOND, T0, piece, ran
 
 if TYPE_CHECKING:
     import pytest
 
-    from dkronpy.history.contract import History
+    from dkronpy.storage.history.contract import History
 
 
 async def groups(history: History, query: Query | None = None, *, limit: int = 7, **criteria: Any) -> list[int]:
@@ -85,7 +85,7 @@ async def test_finds_text_that_spans_chunks(history: History) -> None:
 
 async def test_search_examines_a_few_executions_per_call(history: History, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each call continues right after the last examined execution, even within a group."""
-    monkeypatch.setattr("dkronpy.history.sql.tables._EXAMINED", 3)
+    monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 3)
     runs = [
         ran(job, T0 + n, state, node=node, output_size=9)
         for n, job, (node, state) in product(

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mongodb.tables import MongoTables
-from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory
-from dkronpy.history.postgresql.history import PostgresConnection, PostgresHistory, PostgresTables
-from dkronpy.history.server import HistoryAway, ServerHistory
-from dkronpy.history.sql.tables import SqlTables
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.mongodb.history import MongoHistory
+from dkronpy.storage.history.mongodb.tables import MongoTables
+from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory
+from dkronpy.storage.history.postgresql.history import PostgresConnection, PostgresHistory, PostgresTables
+from dkronpy.storage.history.server import HistoryAway, ServerHistory
+from dkronpy.storage.history.sql.tables import SqlTables
 from tests.integration.history.conftest import DAY, HISTORIES, T0, TABLES, Borrowed, InPostgres, idle, piece, ran
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.processes import free_port
@@ -46,7 +46,7 @@ async def history(request: pytest.FixtureRequest) -> AsyncGenerator[Borrowed]:
 async def test_an_unreachable_server(
     kind: type[Any], caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.history.mongodb.history.CONNECT_TIMEOUT", 0.3)
+    monkeypatch.setattr("dkronpy.storage.history.mongodb.history.CONNECT_TIMEOUT", 0.3)
     history: ServerHistory[Any] = kind(URLS[kind].format(f"127.0.0.1:{free_port()}"))
     await history.open()
     for work in (history.write([ran("a", T0)], []), history.query(Query())):

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from dkronpy.history.contract import HistoryError, HistoryFull, Query, Retention
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
+from dkronpy.storage.history.contract import HistoryError, HistoryFull, Query, Retention
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
 from tests.integration.history.conftest import T0, piece, ran, sqlite
 
 if TYPE_CHECKING:
@@ -306,9 +306,9 @@ async def test_a_full_disk(small_disk: Path) -> None:
 WRITER = """
 import asyncio, os, sys
 from pathlib import Path
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
-from dkronpy.model.execution import Execution, State
+from dkronpy.storage.history.sqlite.history import SqliteHistory
+from dkronpy.storage.history.sqlite.schema import APPLICATION_ID, MIGRATIONS
+from dkronpy.core.model.runs.execution import Execution, State
 
 async def client(history, number):
     group = 0

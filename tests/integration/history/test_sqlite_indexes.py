@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from bench.history_bench import fill
-from dkronpy.history.contract import Query, Retention
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import Query, Retention
 from tests.integration.history.conftest import DAY, T0, idle, piece, ran, sqlite
 
 if TYPE_CHECKING:

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 import msgspec
 import pytest
 
-from dkronpy.history.contract import DayCount, HistoryError, HistoryFull, Query, Retention
-from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.figures import Figures, JobFigures
-from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Put, StoreAccess
-from dkronpy.store.etcd.store import EtcdStore
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.storage.history.contract import DayCount, HistoryError, HistoryFull, Query, Retention
+from dkronpy.storage.history.store.history import StoreHistory
+from dkronpy.storage.store.contract import MAX_BYTES, MAX_PARTS, Put, StoreAccess
+from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.integration.history.conftest import DAY, T0, idle, piece, ran
 from tests.support.etcd import Etcd
 from tests.support.memory_store import Fault, MemoryData, MemoryStore
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Sequence
     from pathlib import Path
 
-    from dkronpy.store.contract import Guard, Operation
+    from dkronpy.storage.store.contract import Guard, Operation
 
 TODAY = "2023-11-14"
 

@@ -11,14 +11,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from dkronpy.history.contract import Position, Query, Retention, decode_cursor, encode_position
-from dkronpy.history.output import store_chunks
-from dkronpy.history.recording import write_executions
-from dkronpy.history.search import Criteria, filtered, search
-from dkronpy.history.sql.tables import SqlTables
-from dkronpy.history.sqlite.history import SqliteConnection, SqliteHistory, _result
-from dkronpy.history.text import Needle
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import Position, Query, Retention, decode_cursor, encode_position
+from dkronpy.storage.history.output import store_chunks
+from dkronpy.storage.history.recording import write_executions
+from dkronpy.storage.history.search import Criteria, filtered, search
+from dkronpy.storage.history.sql.tables import SqlTables
+from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _result
+from dkronpy.storage.history.text import Needle
 from tests.conftest import seeds
 from tests.integration.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
 from tests.support.releases import RELEASES
@@ -26,8 +26,8 @@ from tests.support.releases import RELEASES
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Iterator
 
-    from dkronpy.history.contract import History
-    from dkronpy.model.execution import Execution
+    from dkronpy.core.model.runs.execution import Execution
+    from dkronpy.storage.history.contract import History
 
 ALPHABET = (b"a", b"b", b"ab", b" ", b"\n", b"\t ", b"\xff", b"\xc3", b"\xbc", b"\0", b"%", b"Error")
 
@@ -48,7 +48,7 @@ async def history(kind: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[
         ("tables", "_EXAMINED", 5),
         ("tables", "_SPANS", 2),
     ):
-        monkeypatch.setattr(f"dkronpy.history.sql.{module}.{name}", value)
+        monkeypatch.setattr(f"dkronpy.storage.history.sql.{module}.{name}", value)
     async with kind(60) as made:
         yield made
 
@@ -170,9 +170,9 @@ async def test_the_index_shrinks_with_the_history(history: History) -> None:
 
 
 async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.history.sql.indexed_tables.BLOCK", 3)
-    monkeypatch.setattr("dkronpy.history.sql.indexed_tables.STEP", 6)
-    monkeypatch.setattr("dkronpy.history.sql.tables._EXAMINED", 2)
+    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 3)
+    monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 6)
+    monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 2)
     async with kind(10_000_000) as history:
         runs = [ran("a", T0 + n, output_size=500_000 if n == 1 else 5) for n in range(12)]
         numbers = b" ".join(b"%d" % n for n in range(70_000))
@@ -224,9 +224,9 @@ async def test_indexes_the_history_of_a_release(released: Path, monkeypatch: pyt
         texts = {text[place : place + 6] for text in outputs for place in range(0, len(text), 5)}
         assert len(texts) > 1
         before = {text: await found(history, Query(), text, 3) for text in texts}
-        monkeypatch.setattr("dkronpy.history.sql.indexed_tables.STEP", 2)
-        monkeypatch.setattr("dkronpy.history.sql.indexed_tables.BLOCK", 1)
-        monkeypatch.setattr("dkronpy.history.sql.tables._EXAMINED", 1)
+        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 2)
+        monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 1)
+        monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 1)
         await index(history)
         assert await blocks(history)
         assert {text: await found(history, Query(), text, 3) for text in texts} == before
@@ -235,7 +235,9 @@ async def test_indexes_the_history_of_a_release(released: Path, monkeypatch: pyt
 async def test_a_database_that_rejects_the_index(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("dkronpy.history.postgresql.schema.WORDS", "CREATE TABLE output_words (); SELECT forbidden()")
+    monkeypatch.setattr(
+        "dkronpy.storage.history.postgresql.schema.WORDS", "CREATE TABLE output_words (); SELECT forbidden()"
+    )
     monkeypatch.setattr(InPostgres, "spare", [])
     with making(HISTORIES["postgresql"]) as opened:
         monkeypatch.setattr(InPostgres, "empty", AsyncMock())

@@ -8,13 +8,13 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
-from dkronpy.history.mysql.schema import MIGRATIONS as MYSQL
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.postgresql.schema import MIGRATIONS as POSTGRESQL
-from dkronpy.history.server import HistoryAway
-from dkronpy.history.sql.tables import execution_rows
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
+from dkronpy.storage.history.mysql.schema import MIGRATIONS as MYSQL
+from dkronpy.storage.history.postgresql.history import PostgresHistory
+from dkronpy.storage.history.postgresql.schema import MIGRATIONS as POSTGRESQL
+from dkronpy.storage.history.server import HistoryAway
+from dkronpy.storage.history.sql.tables import execution_rows
 from tests.integration.history.conftest import T0, piece, ran
 from tests.support.databases import MariaDb, Postgres, fresh
 from tests.support.servers import shared

@@ -8,11 +8,11 @@ import pytest
 from pymongo.asynchronous.collection import AsyncCollection
 from pymongo.errors import BulkWriteError, WriteConcernError
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mongodb.tables import MongoTables
-from dkronpy.history.server import HistoryAway
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.history.mongodb.history import MongoHistory
+from dkronpy.storage.history.mongodb.tables import MongoTables
+from dkronpy.storage.history.server import HistoryAway
 from tests.integration.history.conftest import T0, piece, ran
 from tests.support.databases import MongoDb, fresh
 from tests.support.servers import shared

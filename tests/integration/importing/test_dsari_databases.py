@@ -16,9 +16,9 @@ import asyncpg
 import pytest
 from pymongo import MongoClient
 
-from dkronpy.history.mysql.history import connect_options
-from dkronpy.importing.dsari_runs import COLUMNS, DsariRun, Runs, read_rows
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.sources.dsari.runs import COLUMNS, DsariRun, Runs, read_rows
+from dkronpy.storage.history.mysql.history import connect_options
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared

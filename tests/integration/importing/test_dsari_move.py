@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
 from tests.integration.cli.conftest import Dkron
 from tests.support.dsari_data import DsariHome
 from tests.support.processes import HOST, Agent

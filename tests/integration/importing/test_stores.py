@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from dkronpy.client import ClientError
-from dkronpy.files.bolt import entries
-from dkronpy.importing.dkron_sources import read_boltdb
-from dkronpy.importing.dump import DumpError
-from dkronpy.importing.stores import KINDS, Access, read_store
-from dkronpy.store.contract import Put
+from dkronpy.features.migration.importer.dump import DumpError
+from dkronpy.features.migration.sources.dkron.readers import read_boltdb
+from dkronpy.features.migration.sources.dkron.stores import KINDS, Access, read_store
+from dkronpy.storage.store.contract import Put
+from dkronpy.util.files.bolt import entries
 from tests.support.consul import Consul
 from tests.support.dkron_data import BOLTDB, KEYSPACE
 from tests.support.dynamodb import PASSWORD, TABLE, USER, DynamoDb
@@ -149,7 +149,7 @@ def test_rejects_credentials_that_the_store_does_not_support(kind: str, who: tup
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_unreachable_server(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.importing.stores._CONNECT", 1.0)  # kazoo retries until then
+    monkeypatch.setattr("dkronpy.features.migration.sources.dkron.stores._CONNECT", 1.0)  # kazoo retries until then
     with pytest.raises((DumpError, ClientError), match=r"127\.0\.0\.1"):
         read_store(kind, access(kind, f"127.0.0.1:{free_port()}"))
 

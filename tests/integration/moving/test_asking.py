@@ -19,22 +19,30 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from dkronpy.leader.connections import keep_session
-from dkronpy.leader.questions import OpenQuestions
-from dkronpy.leader.sessions import NodeClocks, Sessions
-from dkronpy.model.job import Job
-from dkronpy.model.limits import Limits
-from dkronpy.model.member import Member
-from dkronpy.model.moving import Counterpart, Errand, Findings, OldScheduler, Question, Subject, Switched
-from dkronpy.model.order import AnswerPart, Inventory, QuestionPart
-from dkronpy.model.records import Epoch
-from dkronpy.moving import asking
-from dkronpy.moving.asking import Asker
-from dkronpy.node import answering, leader_session
-from dkronpy.node.limits import refused_questions
-from dkronpy.node.node import Node
-from dkronpy.planning.step import Inbox
-from dkronpy.rpc.dialer import Dialer, open_session
+from dkronpy.cluster.leader.connections import keep_session
+from dkronpy.cluster.leader.questions import OpenQuestions
+from dkronpy.cluster.leader.sessions import NodeClocks, Sessions
+from dkronpy.cluster.node import answering, leader_session
+from dkronpy.cluster.node.limits import refused_questions
+from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.rpc.dialer import Dialer, open_session
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.order import AnswerPart, Inventory, QuestionPart
+from dkronpy.core.model.records import Epoch
+from dkronpy.core.planner.step import Inbox
+from dkronpy.features.migration.cutover import asking
+from dkronpy.features.migration.cutover.asking import Asker
+from dkronpy.features.migration.model.move import (
+    Counterpart,
+    Errand,
+    Findings,
+    OldScheduler,
+    Question,
+    Subject,
+    Switched,
+)
 from tests.support.forked import ROOT
 from tests.support.waiting import eventually
 
@@ -67,7 +75,7 @@ class Pair:
 @pytest.fixture
 async def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Pair]:
     monkeypatch.setattr(answering, "MODULE", SCRIPTED)
-    monkeypatch.setattr("dkronpy.leader.connections.HEARTBEAT", None)
+    monkeypatch.setattr("dkronpy.cluster.leader.connections.HEARTBEAT", None)
     monkeypatch.setattr(leader_session, "HEARTBEAT", None)
     (tmp_path / "spool").mkdir()
     made = Pair(tmp_path / "spool")
@@ -220,5 +228,5 @@ async def test_a_wrong_answer(answer: bytes, why: str) -> None:
 def test_an_agent_loads_no_driver() -> None:
     script = "import sys, dkronpy.agent.agent; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "dkronpy.moving.asking" in modules
-    assert "dkronpy.moving.schedulers" not in modules
+    assert "dkronpy.features.migration.cutover.asking" in modules
+    assert "dkronpy.features.migration.sources.contract" not in modules  # which every driver imports

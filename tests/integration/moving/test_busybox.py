@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_files import own_name
-from dkronpy.importing.crontab_recording import recorded
-from dkronpy.importing.crontab_times import cron_fires
-from dkronpy.model.moving import CronKind
-from dkronpy.model.units import MINUTE
-from dkronpy.moving.schedulers.cron import CronDriver
+from dkronpy.core.values.units import MINUTE
+from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.sources.cron.driver import CronDriver
+from dkronpy.features.migration.sources.cron.files import own_name
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.features.migration.sources.cron.times import cron_fires
 from tests.support.cron_machine import CronMachine, at, subjects_of
 from tests.support.programs import SYSTEM
 from tests.support.readings import command_of

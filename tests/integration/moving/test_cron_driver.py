@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.importing.crontab_files import own_name
-from dkronpy.model.job import Concurrency
-from dkronpy.model.moving import Subject, Switched
-from dkronpy.moving.schedulers import crontab_writing
-from dkronpy.moving.schedulers.cron import CronDriver
-from dkronpy.moving.schedulers.crontab_writing import CrontabFile
+from dkronpy.core.model.job import Concurrency
+from dkronpy.features.migration.model.move import Subject, Switched
+from dkronpy.features.migration.sources.cron import writing
+from dkronpy.features.migration.sources.cron.driver import CronDriver
+from dkronpy.features.migration.sources.cron.files import own_name
+from dkronpy.features.migration.sources.cron.writing import CrontabFile
 from tests.support.cron_machine import CronMachine, at, subjects_of
 from tests.support.waiting import until
 
@@ -129,7 +129,7 @@ def test_missing_rights_hard_links_and_reboot_are_refused(
 def test_an_edit_in_between_is_kept(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
     subjects, write = machine.imported(EACH), CrontabFile.write
 
-    def edited(file: CrontabFile, text: str, run: crontab_writing.Run) -> None:
+    def edited(file: CrontabFile, text: str, run: writing.Run) -> None:
         machine.app.write_text(f"A=1\n{EACH}")
         write(file, text, run)
 
@@ -169,7 +169,7 @@ def test_a_closed_spool_is_read_with_crontab(machine: CronMachine, monkeypatch: 
 
     line, user = "* * * * * backup\n", own_name()
     file, subjects = machine.write(f"/var/spool/cron/{user}", line), subjects_of(line, 0, "", user)
-    monkeypatch.setattr(crontab_writing, "_text", denied)
+    monkeypatch.setattr(writing, "_text", denied)
     program(machine, "crontab", "echo 'You are not allowed' >&2; exit 1")
     assert "You are not allowed" in machine.driver.check(subjects, active=False)[0].refused
     assert "You are not allowed" in stop(machine, subjects).waiting, "an earlier attempt may have changed it"
@@ -236,7 +236,7 @@ def test_a_process_that_was_suspended_does_not_write(machine: CronMachine, looks
 def test_a_writer_that_was_suspended_ends_before_it_writes(
     machine: CronMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(crontab_writing, "_WRITE_LIMIT", 1)
+    monkeypatch.setattr(writing, "_WRITE_LIMIT", 1)
     subjects = machine.imported(EACH)
     pending = "grep -q '^ShdPnd:.*2000$' /proc/$$/status"  # SIGALRM
     wake = f"while [ -e /proc/$$ ] && ! {pending}; do sleep 0.1; done; kill -CONT $$"

@@ -12,20 +12,20 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.comparing.assessing import Assessment, assess
-from dkronpy.comparing.folding import admit, fold, needed_since, resumes_at
-from dkronpy.comparing.terms import Terms, own_fires
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.model.comparison import ComparisonRecord
-from dkronpy.model.job import Edit, Job
-from dkronpy.model.moving import Move, Subject
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers.cron import CronDriver
-from dkronpy.moving.schedulers.crontabs import GIVEN_BACK
-from dkronpy.planning import switching
-from dkronpy.planning.backlog import cut
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.planner.timing.backlog import cut
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.compare.assessing import Assessment, assess
+from dkronpy.features.migration.compare.folding import admit, fold, needed_since, resumes_at
+from dkronpy.features.migration.compare.terms import Terms, own_fires
+from dkronpy.features.migration.model import switching
+from dkronpy.features.migration.model.comparison import ComparisonRecord
+from dkronpy.features.migration.model.move import Move, Subject
+from dkronpy.features.migration.sources.cron.crontabs import GIVEN_BACK
+from dkronpy.features.migration.sources.cron.driver import CronDriver
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from tests.simulation.world import World
 from tests.support.real_cron import MINUTE, NEEDS, RealCron
 from tests.support.waiting import until

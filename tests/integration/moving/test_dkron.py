@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dump import from_documents
-from dkronpy.importing.mapping import mapped
-from dkronpy.model.job import Concurrency, Handover, Job
-from dkronpy.model.moving import Counterpart, Observation, OldRun, OldScheduler, Subject, Switched
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers import dkron_switch
-from dkronpy.moving.schedulers.dkron import DRIVER
+from dkronpy.core.model.job import Concurrency, Handover, Job
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.dump import from_documents
+from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, OldScheduler, Subject, Switched
+from dkronpy.features.migration.sources.dkron import switch
+from dkronpy.features.migration.sources.dkron.driver import DRIVER
+from dkronpy.features.migration.sources.dkron.importer import mapped
 from tests.support.fake_api import Answer, problem, serving
 from tests.support.old_dkron import START, OldDkron
 
@@ -27,8 +27,8 @@ BOTH_WAYS = pytest.mark.parametrize("active", [False, True], ids=["stop", "resum
 def old(monkeypatch: pytest.MonkeyPatch) -> Generator[OldDkron]:
     with serving() as server:
         dkron = OldDkron(server)
-        monkeypatch.setattr(dkron_switch, "sleep", dkron.sleep)
-        monkeypatch.setattr(dkron_switch, "time_ns", lambda: dkron.now)
+        monkeypatch.setattr(switch, "sleep", dkron.sleep)
+        monkeypatch.setattr(switch, "time_ns", lambda: dkron.now)
         yield dkron
 
 

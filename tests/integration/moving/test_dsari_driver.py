@@ -11,12 +11,12 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.importing.dsari import read_dsari
-from dkronpy.model.job import parse_job
-from dkronpy.model.moving import OUTPUT_TAIL, OldRun, Subject
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers import dsari
-from dkronpy.moving.schedulers.dsari import DRIVER
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun, Subject
+from dkronpy.features.migration.sources.dsari import driver
+from dkronpy.features.migration.sources.dsari.driver import DRIVER
+from dkronpy.features.migration.sources.dsari.importer import read_dsari
 from tests.support.dsari_data import DsariHome
 
 
@@ -24,7 +24,7 @@ from tests.support.dsari_data import DsariHome
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DsariHome:
     home = DsariHome(tmp_path)
     ended = max(datetime.fromisoformat(run["stop_time"]).timestamp() for run in home.finished().values())
-    monkeypatch.setattr(dsari, "time", SimpleNamespace(time_ns=lambda: int(ended + 60) * SECOND))
+    monkeypatch.setattr(driver, "time", SimpleNamespace(time_ns=lambda: int(ended + 60) * SECOND))
     return home
 
 

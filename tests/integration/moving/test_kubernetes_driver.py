@@ -12,13 +12,14 @@ import yaml
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.importing.kubernetes import read_cron_jobs
-from dkronpy.model.job import Concurrency, parse_job
-from dkronpy.model.moving import OUTPUT_TAIL, OldRun, Subject, Switched
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers import cron_jobs_api, kubernetes
-from dkronpy.moving.schedulers.kubernetes import DRIVER
+from dkronpy.core.model.job import Concurrency, parse_job
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun, Subject, Switched
+from dkronpy.features.migration.sources.kubernetes import api as cron_jobs_api
+from dkronpy.features.migration.sources.kubernetes import driver
+from dkronpy.features.migration.sources.kubernetes.driver import DRIVER
+from dkronpy.features.migration.sources.kubernetes.importer import read_cron_jobs
 from tests.support.cloud_api import PODS, Asked, CloudApi, cloud_api, write_kubeconfig
 from tests.support.cron_controller import BATCH, MINUTE, CronController
 
@@ -55,7 +56,7 @@ def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Generator[CloudApi]:
 def start(api: CloudApi, monkeypatch: pytest.MonkeyPatch) -> Start:
     def start(**spec: Any) -> CronController:
         controller = CronController(api, BEGIN, **spec)
-        for module in (kubernetes, cron_jobs_api):
+        for module in (driver, cron_jobs_api):
             monkeypatch.setattr(module, "time", controller)
         return controller
 
@@ -184,7 +185,7 @@ def test_observes_results_as_far_as_pods_are_there(start: Start, api: CloudApi) 
     api.answers[PODS] = lambda asked: {"items": [pod] * asked.query["labelSelector"].endswith(str(second // MINUTE))}
     api.answers[f"{PODS}/pod/log"] = "ä\n" * 5000
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(kubernetes, "_FOR_PODS", 60)
+        patch.setattr(driver, "_FOR_PODS", 60)
         (observation,) = DRIVER.observe([report(BEGIN)])
     output = "ä\n" * (OUTPUT_TAIL // 2)
     assert observation.runs == (

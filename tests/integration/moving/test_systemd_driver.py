@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.importing.systemd import read_timers
-from dkronpy.model.job import parse_job
-from dkronpy.model.moving import Counterpart, OldRun, OldScheduler, Subject, Switched
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers.systemctl import ServiceManager
-from dkronpy.moving.schedulers.systemd import DRIVER
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.move import Counterpart, OldRun, OldScheduler, Subject, Switched
+from dkronpy.features.migration.sources.systemd.driver import DRIVER
+from dkronpy.features.migration.sources.systemd.importer import read_timers
+from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager
 from tests.conftest import sample
 from tests.support.systemd import Systemd, needs_systemd
 from tests.support.waiting import until

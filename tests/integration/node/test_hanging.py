@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.limits import Limits
-from dkronpy.model.order import Attach, Ended, Kill, LeaseGrant, Order, Orders, ToLeader
-from dkronpy.node.node import Node
+from dkronpy.cluster.node.node import Node
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.order import Attach, Ended, Kill, LeaseGrant, Order, Orders, ToLeader
+from dkronpy.core.model.runs.execution import State
 from tests.integration.node.test_node import received
 from tests.support.hanging import own_mounts
 

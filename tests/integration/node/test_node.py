@@ -13,11 +13,13 @@ from typing import Any, cast
 import msgspec
 import pytest
 
-from dkronpy.leader.connections import LocalSession, keep_local_session
-from dkronpy.leader.sessions import Session
-from dkronpy.model.execution import RECALLED, State
-from dkronpy.model.options import Description
-from dkronpy.model.order import (
+from dkronpy.cluster.leader.connections import LocalSession, keep_local_session
+from dkronpy.cluster.leader.sessions import Session
+from dkronpy.cluster.node import node as node_module
+from dkronpy.cluster.node.execution_report import ExecutionReport
+from dkronpy.cluster.node.node import PART, Node, StaleEpoch
+from dkronpy.cluster.rpc.channel import MAX_FRAME, MAX_QUEUE
+from dkronpy.core.model.nodes.order import (
     START_LEASE,
     Attach,
     Ended,
@@ -32,10 +34,8 @@ from dkronpy.model.order import (
     ResultsStored,
     ToLeader,
 )
-from dkronpy.node import node as node_module
-from dkronpy.node.execution_report import ExecutionReport
-from dkronpy.node.node import PART, Node, StaleEpoch
-from dkronpy.rpc.channel import MAX_FRAME, MAX_QUEUE
+from dkronpy.core.model.runs.execution import RECALLED, State
+from dkronpy.core.options.options import Description
 from tests.support.waiting import eventually
 
 
@@ -178,7 +178,7 @@ async def test_a_session_waits_until_the_epoch_can_be_written(
     node: Node, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The epoch can't be written on a full disk, for example. The leading server keeps running."""
-    caplog.set_level("INFO", "dkronpy.leader.connections")
+    caplog.set_level("INFO", "dkronpy.cluster.leader.connections")
     hindrance = tmp_path / "spool" / "epoch.new"
     hindrance.mkdir()
     sessions = Sessions(node)

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Subject
-from dkronpy.model.outage import Occasion, Problem
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.notify.http import NotSent
+from dkronpy.core.model.outage import Occasion, Problem
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.model.notification import Subject
 from tests.support.notifying import DAY, HOUR, MINUTE, World, failed, notification
 from tests.support.receiver import Receiver, receiver
 from tests.support.services import Alertmanager, strictly

@@ -12,10 +12,10 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Subject
-from dkronpy.model.outage import Flapping
-from dkronpy.notify.http import NotSent
-from dkronpy.notify.shortening import SHORTENED
+from dkronpy.core.model.outage import Flapping
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.shortening import SHORTENED
+from dkronpy.features.alerts.model.notification import Subject
 from tests.conftest import sample
 from tests.support.notifying import DUE, NOW, SECOND, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver

@@ -12,9 +12,9 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Subject
-from dkronpy.model.outage import Flapping, Occasion, Problem
-from dkronpy.notify.kinds import jsm, opsgenie, pagerduty
+from dkronpy.core.model.outage import Flapping, Occasion, Problem
+from dkronpy.features.alerts.messages.transports import jsm, opsgenie, pagerduty
+from dkronpy.features.alerts.model.notification import Subject
 from tests.support.notifying import DUE, NOW, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver
 from tests.support.services import KEY, Pager, strictly

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.notify.http import NotSent
-from dkronpy.planning.oncall.outbox import Outbox
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.state.outbox import Outbox
 from tests.support.certificates import Authority, make_certificates
 from tests.support.mail_server import HOST, MailServer, mail_server, server_tls
 from tests.support.notifying import World, failed, notification
@@ -129,7 +129,7 @@ async def test_a_server_that_rejects_hangs_or_is_away(monkeypatch: pytest.Monkey
         )
         server.reject = ""
         server.hanging = True
-        monkeypatch.setattr("dkronpy.notify.mail.CONFIRMATION", 0.2)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.CONFIRMATION", 0.2)
         assert "did not answer in time" in await why(here.messenger.send("id", notification(failed("backup"))))
         monkeypatch.undo()
         server.hanging = False
@@ -204,7 +204,7 @@ async def test_a_password_is_not_sent_unencrypted_to_another_machine(monkeypatch
     with mail_server(login=("dkron", "geheim")) as server:
         here = world(server, mail_username="dkron", mail_password="geheim")
         await here.messenger.send("1", notification(failed("backup")))
-        monkeypatch.setattr("dkronpy.notify.mail.MailServer.local", False)
+        monkeypatch.setattr("dkronpy.features.alerts.messages.mail.MailServer.local", False)
         assert "the password was not sent" in await why(here.messenger.send("2", notification(failed("backup"))))
         here.channel("ops", mail={"to": "ops@example.com", "encryption": "none"})
         await here.messenger.send("3", notification(failed("backup")))

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.processors import NOTIFIERS
-from dkronpy.notify.http import NotSent
+from dkronpy.core.options.processors import NOTIFIERS
+from dkronpy.features.alerts.messages.http import NotSent
 from dkronpy.plugins.packaged import learn
 from tests.support.notifying import World, failed, notification
 from tests.support.packages import install

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from dkronpy.notify.http import NotSent
+from dkronpy.features.alerts.messages.http import NotSent
 from tests.support.notifying import World, failed, notification
 from tests.support.receiver import Receiver, receiver
 

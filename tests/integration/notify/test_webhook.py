@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.notify import http
-from dkronpy.notify.http import NotSent
+from dkronpy.features.alerts.messages import http
+from dkronpy.features.alerts.messages.http import NotSent
 from tests.support.notifying import World, failed, notification
 from tests.support.receiver import Receiver, receiver
 

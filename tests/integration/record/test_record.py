@@ -90,7 +90,7 @@ def deliverers(spool: Path) -> list[int]:
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             with suppress(FileNotFoundError, ProcessLookupError):
-                if f"dkronpy.record\0{spool}\0".encode() in (entry / "cmdline").read_bytes():
+                if f"dkronpy.cli.record\0{spool}\0".encode() in (entry / "cmdline").read_bytes():
                     found.append(int(entry.name))
     return found
 

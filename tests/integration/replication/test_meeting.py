@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.replication.files import Membership, ReplicationError, Stage
-from dkronpy.replication.meeting import check_original
+from dkronpy.cluster.replication.files import Membership, ReplicationError, Stage
+from dkronpy.cluster.replication.meeting import check_original
 from tests.unit.replication.standings import member
 
 

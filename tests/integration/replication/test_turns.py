@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.config import Settings
-from dkronpy.replication import situation
-from dkronpy.replication.etcd.process import EtcdProgram
-from dkronpy.replication.files import Membership, Seat, Stage
-from dkronpy.replication.other_keys import OtherKeys
-from dkronpy.replication.rules import EtcdState
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication import situation
+from dkronpy.cluster.replication.etcd.process import EtcdProgram
+from dkronpy.cluster.replication.files import Membership, Seat, Stage
+from dkronpy.cluster.replication.other_keys import OtherKeys
+from dkronpy.cluster.replication.rules import EtcdState
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
 from tests.support.memory_store import MemoryStore
 from tests.support.processes import free_port
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model import processors
-from dkronpy.model.processors import PROCESSORS
+from dkronpy.core.options import processors
+from dkronpy.core.options.processors import PROCESSORS
 from dkronpy.plugins.packaged import learn
 from tests.integration.reports.test_processors import Server, history, start  # noqa: F401
 from tests.support.packages import install

@@ -14,16 +14,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.config import Settings
-from dkronpy.history.contract import HistoryError, StoredOutput
-from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.job import Job
-from dkronpy.reports import receivers
-from dkronpy.reports.processors import fluent, syslog
-from dkronpy.reports.processors.result import LongOutputs
-from dkronpy.reports.processors.running import Processors
-from dkronpy.reports.receivers import ReportSender
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.features.reports import receivers
+from dkronpy.features.reports.processors import fluent, syslog
+from dkronpy.features.reports.processors.result import LongOutputs
+from dkronpy.features.reports.processors.running import Processors
+from dkronpy.features.reports.receivers import ReportSender
+from dkronpy.storage.history.contract import HistoryError, StoredOutput
+from dkronpy.storage.history.sqlite.history import SqliteHistory
 from tests.integration.reports.test_reporter import JOB, Bench, ended, running
 from tests.support.fluentd import fluentd
 from tests.support.mail_server import mail_server

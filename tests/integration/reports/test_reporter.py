@@ -10,17 +10,17 @@ from contextlib import asynccontextmanager, suppress
 import msgspec
 import pytest
 
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.config import Settings
-from dkronpy.model.execution import RECALLED, Execution, OutputChunk, State
-from dkronpy.model.job import Job
-from dkronpy.model.order import Started
-from dkronpy.model.outage import Notify
-from dkronpy.model.records import Cursor
-from dkronpy.planning.board import Board, Snapshot
-from dkronpy.planning.plan import plan
-from dkronpy.reports import receivers
-from dkronpy.reports.reporter import Reporter
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.order import Started
+from dkronpy.core.model.outage import Notify
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import RECALLED, Execution, OutputChunk, State
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.plan import plan
+from dkronpy.features.reports import receivers
+from dkronpy.features.reports.reporter import Reporter
+from dkronpy.storage.catalog.output_feed import OutputFeed
 from tests.support.mail_server import mail_server
 from tests.support.memory_history import MemoryHistory
 from tests.support.receiver import receiver

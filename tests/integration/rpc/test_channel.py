@@ -12,8 +12,8 @@ import pytest
 from aiohttp import ClientError, web
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Welcome, answer, converse, greet
-from dkronpy.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
+from dkronpy.cluster.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Welcome, answer, converse, greet
+from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
 
 OLD, NEW, OTHER = (os.urandom(16) for _ in range(3))
 
@@ -77,7 +77,7 @@ async def test_rejects_a_greeting_with_an_unknown_key(client: Sequence[bytes], s
 @pytest.mark.parametrize("then", ["the client sends", "the server sends", "both are silent"])
 async def test_a_channel_ends_when_its_key_is_removed(monkeypatch: pytest.MonkeyPatch, then: str) -> None:
     """Only the server removes it."""
-    monkeypatch.setattr("dkronpy.rpc.channel.KEY_CHECK", 0.01 if then == "both are silent" else 3600)
+    monkeypatch.setattr("dkronpy.cluster.rpc.channel.KEY_CHECK", 0.01 if then == "both are silent" else 3600)
     keys, heard = [NEW, OLD], list[str]()
 
     async def serve(socket: web.WebSocketResponse) -> None:
@@ -122,7 +122,7 @@ async def welcomed(oldest: int, newest: int) -> Welcome:
 async def test_releases_agree_on_the_newest_common_version(monkeypatch: pytest.MonkeyPatch, newer: int) -> None:
     """With `newer`, the server's release supports one more version."""
     ours = PROTOCOL_NEWEST + newer
-    monkeypatch.setattr("dkronpy.rpc.channel.PROTOCOL_NEWEST", ours)
+    monkeypatch.setattr("dkronpy.cluster.rpc.channel.PROTOCOL_NEWEST", ours)
     for oldest, newest in ((PROTOCOL_OLDEST, PROTOCOL_NEWEST), (PROTOCOL_NEWEST, ours + 1)):
         welcome = await welcomed(oldest, newest)
         assert (welcome.version, welcome.refusal) == (min(newest, ours), "")

@@ -11,10 +11,10 @@ import pytest
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestServer
 
-from dkronpy.election.clocks import PATH, Clocks, compare, handler
-from dkronpy.model.member import Member
-from dkronpy.model.units import SECOND
-from dkronpy.rpc.dialer import Dialer
+from dkronpy.cluster.election.clocks import PATH, Clocks, compare, handler
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.units import SECOND
 from tests.support.machine import measured
 from tests.support.processes import free_port
 
@@ -27,7 +27,7 @@ async def test_a_clock_behind_the_others_is_reported_once(
     ahead = {"n2": 5.0, "n3": 5.0}
     told: asyncio.Queue[float] = asyncio.Queue()
     clocks = Clocks()
-    monkeypatch.setattr("dkronpy.election.clocks.INTERVAL", 0.05)
+    monkeypatch.setattr("dkronpy.cluster.election.clocks.INTERVAL", 0.05)
     async with AsyncExitStack() as stack:
         members = [
             Member("n1", "127.0.0.1", 1, {}),

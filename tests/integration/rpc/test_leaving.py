@@ -11,8 +11,8 @@ from aiohttp import WSServerHandshakeError, web
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.agent import leaving
-from dkronpy.model.member import Member
-from dkronpy.rpc.dialer import Dialer, open_session
+from dkronpy.cluster.rpc.dialer import Dialer, open_session
+from dkronpy.core.model.nodes.member import Member
 
 KEY = bytes(range(16))
 

@@ -13,9 +13,9 @@ import pytest
 from aiohttp import ClientSession, web
 
 from dkronpy.agent.listening import listen
-from dkronpy.rpc.channel import Channel, ChannelError, answer, greet
-from dkronpy.rpc.dialer import Dialer
-from dkronpy.rpc.tls import HELLO, Tls, build, load, websocket_handler
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, answer, greet
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.tls import HELLO, Tls, build, load, websocket_handler
 from tests.support.certificates import Authority, make_certificates
 from tests.support.processes import HOST, free_port
 

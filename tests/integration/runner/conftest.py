@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.node import runner_client
-from dkronpy.node.runner_client import RunnerClient
-from dkronpy.runner import libc
+from dkronpy.cluster.node import runner_client
+from dkronpy.cluster.node.runner_client import RunnerClient
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, Order, Started
+from dkronpy.runner.system import libc
 from tests.support import forked
 from tests.support.waiting import eventually, waiting
 

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent
 from tests.support.processes import free_port
 

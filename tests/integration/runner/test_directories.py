@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Ended, Order, Started
+from dkronpy.core.model.nodes.order import Ended, Order, Started
+from dkronpy.core.model.runs.execution import State
 from dkronpy.runner.directories import KEPT
 from tests.integration.runner.conftest import Agent
 

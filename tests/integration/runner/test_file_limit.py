@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from dkronpy.model.order import Started
-from dkronpy.node import runner_client
+from dkronpy.cluster.node import runner_client
+from dkronpy.core.model.nodes.order import Started
 from dkronpy.runner.child import module_command
 from tests.integration.runner.conftest import Agent
 

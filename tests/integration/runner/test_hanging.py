@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Order
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, pidfd
 from tests.support.hanging import Outside, own_mounts
 from tests.support.processes import free_port

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.support.packages import install
 
 WAIT = """

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Ended, Grown, Started
+from dkronpy.core.model.nodes.order import Ended, Grown, Started
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent
 from tests.support.processes import free_port
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.http import parse_http
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpClient, Outcome
 from tests.support.certificates import equip, make_certificates
 from tests.support.processes import free_port

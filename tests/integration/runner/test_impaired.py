@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Grown, Started
+from dkronpy.core.model.nodes.order import Grown, Started
+from dkronpy.core.model.runs.execution import State
 from dkronpy.runner.protocol import RunnerError
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support import forked

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent
 
 SCRIPTS = {

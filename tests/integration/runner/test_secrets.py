@@ -13,8 +13,8 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Ended, Grown, Key, Started
+from dkronpy.core.model.nodes.order import Ended, Grown, Key, Started
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, fifo, release
 
 SECRET = "hunter2,B=\"'x"

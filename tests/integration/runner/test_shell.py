@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Grown, Order, Started
+from dkronpy.core.model.nodes.order import Grown, Order, Started
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
 

@@ -9,15 +9,15 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Order
-from dkronpy.model.shell import ShellConfig
-from dkronpy.runner import process
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.shell import ShellConfig
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.supervisor import Supervisor
+from dkronpy.runner.system import process
 from tests.integration.runner.conftest import alive
 
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from dkronpy.model.execution import RECALLED, State
-from dkronpy.model.order import Ended, Grown, Started
-from dkronpy.node.runner_client import RunnerClient
+from dkronpy.cluster.node.runner_client import RunnerClient
+from dkronpy.core.model.nodes.order import Ended, Grown, Started
+from dkronpy.core.model.runs.execution import RECALLED, State
 from dkronpy.runner.journal import Journal, Spawned
 from dkronpy.runner.protocol import LONGEST, RunnerError
 from dkronpy.runner.spool import spool_name

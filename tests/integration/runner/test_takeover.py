@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.order import Ended, Started
+from dkronpy.core.model.nodes.order import Ended, Started
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.slots import slots
 from tests.integration.runner.conftest import Agent, fifo, pidfd, release

@@ -7,8 +7,8 @@ import os
 import signal
 from pathlib import Path
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Grown, Started
+from dkronpy.core.model.nodes.order import Grown, Started
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
 

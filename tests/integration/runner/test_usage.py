@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from dkronpy.model.execution import State
-from dkronpy.model.order import Grown
+from dkronpy.core.model.nodes.order import Grown
+from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.waiting import eventually
 

@@ -11,8 +11,8 @@ from contextlib import closing
 
 import pytest
 
-from dkronpy.runner import libc
-from dkronpy.runner.watch import ProcessWatch
+from dkronpy.runner.system import libc
+from dkronpy.runner.system.watch import ProcessWatch
 from tests.support.waiting import waiting
 
 

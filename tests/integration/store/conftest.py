@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import StoreAccess
+from dkronpy.storage.store.contract import StoreAccess
 from tests.conftest import sample
 from tests.support.servers import CALM
 from tests.support.stores import LOWEST, STORES, on
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Generator
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 
 @pytest.fixture(scope="package", autouse=True)

@@ -10,8 +10,8 @@ import os
 import sys
 from pathlib import Path
 
-from dkronpy.store.contract import Guard, Put
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.storage.store.contract import Guard, Put
+from dkronpy.storage.store.embedded.store import SqliteStore
 
 
 async def main(path: Path, name: str) -> None:

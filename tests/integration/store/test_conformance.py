@@ -12,7 +12,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.store.contract import (
+from dkronpy.storage.store.contract import (
     MAX_BYTES,
     MAX_PARTS,
     Compacted,
@@ -30,7 +30,7 @@ from tests.conftest import FULL
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 LARGEST = "\U0010ffff"
 ODD_KEYS = [

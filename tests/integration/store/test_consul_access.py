@@ -11,10 +11,10 @@ import pytest
 from aiohttp import web
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import Settings
-from dkronpy.store.consul import log as consul_log
-from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.contract import Delete, Guard, Put, StoreAccess, TooLarge, Unavailable
+from dkronpy.cluster.config import Settings
+from dkronpy.storage.store.consul import log as consul_log
+from dkronpy.storage.store.consul.store import ConsulStore
+from dkronpy.storage.store.contract import Delete, Guard, Put, StoreAccess, TooLarge, Unavailable
 from tests.support.certificates import make_certificates
 from tests.support.consul import Consul, relay
 from tests.support.processes import HOST, free_port
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("consul")
 
@@ -56,7 +56,7 @@ async def test_an_unreachable_server() -> None:
 
 
 async def test_rejects_an_old_version(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.store.consul.machines.OLDEST", (99, 0))
+    monkeypatch.setattr("dkronpy.storage.store.consul.machines.OLDEST", (99, 0))
     with pytest.raises(Unavailable, match=r"is version \d+\.\d+\.\d+: 99.0 or later is needed"):
         await shared(Consul).store().open()
 

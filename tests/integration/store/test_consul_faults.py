@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 import pytest
 from aiohttp import web
 
-from dkronpy.store.consul import log as consul_log
-from dkronpy.store.consul.machines import MAX_CONNECTIONS
-from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.contract import (
+from dkronpy.storage.store.consul import log as consul_log
+from dkronpy.storage.store.consul.machines import MAX_CONNECTIONS
+from dkronpy.storage.store.consul.store import ConsulStore
+from dkronpy.storage.store.contract import (
     Compacted,
     Delete,
     Entry,
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("consul")
 

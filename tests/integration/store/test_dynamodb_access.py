@@ -12,8 +12,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import Settings
-from dkronpy.store.contract import (
+from dkronpy.cluster.config import Settings
+from dkronpy.storage.store.contract import (
     Compacted,
     Delete,
     Entry,
@@ -25,9 +25,9 @@ from dkronpy.store.contract import (
     TooLarge,
     Unavailable,
 )
-from dkronpy.store.dynamodb.batch import MAX_KEY
-from dkronpy.store.dynamodb.client import Place, message, parse_place
-from dkronpy.store.dynamodb.store import DynamoDbStore
+from dkronpy.storage.store.dynamodb.batch import MAX_KEY
+from dkronpy.storage.store.dynamodb.client import Place, message, parse_place
+from dkronpy.storage.store.dynamodb.store import DynamoDbStore
 from tests.support.certificates import equip, make_certificates
 from tests.support.dynamodb import PASSWORD, USER, DynamoDb
 from tests.support.processes import HOST, free_port
@@ -39,7 +39,7 @@ from tests.support.waiting import eventually
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("dynamodb-local")
 
@@ -291,7 +291,7 @@ class TestLog:
     def small(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Limit the log to eight transactions."""
         for module in ("batch", "table"):
-            monkeypatch.setattr(f"dkronpy.store.dynamodb.{module}.RING", 8)
+            monkeypatch.setattr(f"dkronpy.storage.store.dynamodb.{module}.RING", 8)
 
     @pytest.mark.usefixtures("small")
     async def test_keeps_the_newest_transactions(self, dynamodb: DynamoDb) -> None:

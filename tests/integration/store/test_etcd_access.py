@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import Settings
-from dkronpy.store.contract import MAX_PARTS, Put, StoreAccess, TooLarge, Unavailable
-from dkronpy.store.etcd.machines import Machines
-from dkronpy.store.etcd.store import EtcdStore
-from dkronpy.store.monitored import MonitoredStore
+from dkronpy.cluster.config import Settings
+from dkronpy.storage.store.contract import MAX_PARTS, Put, StoreAccess, TooLarge, Unavailable
+from dkronpy.storage.store.etcd.machines import Machines
+from dkronpy.storage.store.etcd.store import EtcdStore
+from dkronpy.storage.store.monitored import MonitoredStore
 from tests.support.certificates import equip, make_certificates
 from tests.support.etcd import Etcd, encoded
 from tests.support.processes import HOST, free_port
@@ -59,7 +59,7 @@ async def test_a_unix_socket(tmp_path: Path) -> None:
 
 async def test_rejects_an_old_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Etcd(tmp_path) as etcd:
-        monkeypatch.setattr("dkronpy.store.etcd.store.OLDEST", (4, 0))
+        monkeypatch.setattr("dkronpy.storage.store.etcd.store.OLDEST", (4, 0))
         with pytest.raises(Unavailable, match=r"is version 3\.\d+\.\d+: 4.0 or later is needed"):
             await etcd.store().open()
 

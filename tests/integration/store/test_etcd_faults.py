@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import (
+from dkronpy.storage.store.contract import (
     Compacted,
     Delete,
     Event,
@@ -22,7 +22,7 @@ from dkronpy.store.contract import (
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.etcd.store import EtcdStore
+from dkronpy.storage.store.etcd.store import EtcdStore
 from tests.support.etcd import Etcd, running_cluster
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("etcd")
 

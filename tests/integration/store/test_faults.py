@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreError, Unavailable
+from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreError, Unavailable
 from tests.conftest import sample
 from tests.support.machine import measured
 from tests.support.proxy import Proxy

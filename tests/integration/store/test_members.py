@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.contract import Store, StoreAccess
-from dkronpy.store.etcd.store import EtcdStore
-from dkronpy.store.redis.store import RedisStore
-from dkronpy.store.zookeeper.store import ZooKeeperStore
+from dkronpy.storage.store.consul.store import ConsulStore
+from dkronpy.storage.store.contract import Store, StoreAccess
+from dkronpy.storage.store.etcd.store import EtcdStore
+from dkronpy.storage.store.redis.store import RedisStore
+from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
 from tests.support import consul, etcd, redis, zookeeper
 from tests.support.servers import StoreServer
 from tests.support.store_faults import WITHIN, answered, opened

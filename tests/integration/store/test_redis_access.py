@@ -12,10 +12,10 @@ import psutil
 import pytest
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import Settings
-from dkronpy.store.contract import Put, StoreAccess, Unavailable
-from dkronpy.store.redis.machines import Machine, machine_at, unusable
-from dkronpy.store.redis.store import RedisStore
+from dkronpy.cluster.config import Settings
+from dkronpy.storage.store.contract import Put, StoreAccess, Unavailable
+from dkronpy.storage.store.redis.machines import Machine, machine_at, unusable
+from dkronpy.storage.store.redis.store import RedisStore
 from tests.support.certificates import equip, make_certificates
 from tests.support.processes import HOST, free_port
 from tests.support.redis import Redis, Sentinel, running_cluster, running_pair
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("redis-server")
 

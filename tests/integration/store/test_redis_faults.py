@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import (
+from dkronpy.storage.store.contract import (
     Compacted,
     Conflict,
     Delete,
@@ -22,8 +22,8 @@ from dkronpy.store.contract import (
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.redis import data as redis_data
-from dkronpy.store.redis.store import RedisStore
+from dkronpy.storage.store.redis import data as redis_data
+from dkronpy.storage.store.redis.store import RedisStore
 from tests.support.proxy import Proxy
 from tests.support.redis import Redis, Sentinel, running_pair
 from tests.support.servers import CALM

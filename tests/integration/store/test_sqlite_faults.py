@@ -16,13 +16,22 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import pytest
 
-from dkronpy.store.contract import Conflict, Delete, Guard, OutcomeUnknown, Put, StoreError, StoreFull, Unavailable
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.storage.store.contract import (
+    Conflict,
+    Delete,
+    Guard,
+    OutcomeUnknown,
+    Put,
+    StoreError,
+    StoreFull,
+    Unavailable,
+)
+from dkronpy.storage.store.embedded.store import SqliteStore
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Generator
 
-    from dkronpy.store.contract import Operation
+    from dkronpy.storage.store.contract import Operation
 
 CHILD = Path(__file__).with_name("crash_child.py")
 

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import Compacted, Conflict, Delete, Entry, Guard, Put, Unavailable
-from dkronpy.store.embedded.store import SqliteStore
-from dkronpy.store.watches import MAX_BEHIND
+from dkronpy.storage.store.contract import Compacted, Conflict, Delete, Entry, Guard, Put, Unavailable
+from dkronpy.storage.store.embedded.store import SqliteStore
+from dkronpy.storage.store.watches import MAX_BEHIND
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -185,7 +185,7 @@ async def test_commits_of_a_batch_see_earlier_ones(tmp_path: Path) -> None:
 
 
 async def test_a_lock_held_too_long(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.store.embedded.file.BUSY_SECONDS", 0.05)
+    monkeypatch.setattr("dkronpy.storage.store.embedded.file.BUSY_SECONDS", 0.05)
     store = SqliteStore(tmp_path / "store.db")
     await store.open()
     lock = sqlite3.connect(tmp_path / "store.db", isolation_level=None)

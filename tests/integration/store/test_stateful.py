@@ -14,7 +14,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
-from dkronpy.store.contract import Conflict, Delete, Entry, Event, Guard, Put
+from dkronpy.storage.store.contract import Conflict, Delete, Entry, Event, Guard, Put
 from tests.conftest import sample
 from tests.support.stores import STORES
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Sequence
     from typing import Any
 
-    from dkronpy.store.contract import Operation
+    from dkronpy.storage.store.contract import Operation
 
 KEYS = st.sampled_from(["a", "a/", "a/b", "a/\U0010ffff", "a\x00", "b", "é", "\ud7ff", "\ue000", "\U0010ffff"])
 PREFIXES = st.sampled_from(["", "a", "a/", "a/\U0010ffff", "\ud7ff", "\U0010ffff", "x"])

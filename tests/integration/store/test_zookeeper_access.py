@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import Settings
-from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Guard, Put, StoreAccess, TooLarge, Unavailable
-from dkronpy.store.zookeeper.store import ZooKeeperStore
+from dkronpy.cluster.config import Settings
+from dkronpy.storage.store.contract import MAX_BYTES, MAX_PARTS, Guard, Put, StoreAccess, TooLarge, Unavailable
+from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
 from tests.support.certificates import make_certificates
 from tests.support.processes import HOST, free_port
 from tests.support.servers import shared
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("zookeeper-server")
 

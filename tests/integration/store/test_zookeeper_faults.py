@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.contract import (
+from dkronpy.storage.store.contract import (
     Compacted,
     Conflict,
     Delete,
@@ -26,10 +26,10 @@ from dkronpy.store.contract import (
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.zookeeper import tree
-from dkronpy.store.zookeeper.replica import Replica
-from dkronpy.store.zookeeper.session import Lost
-from dkronpy.store.zookeeper.store import ZooKeeperStore
+from dkronpy.storage.store.zookeeper import tree
+from dkronpy.storage.store.zookeeper.replica import Replica
+from dkronpy.storage.store.zookeeper.session import Lost
+from dkronpy.storage.store.zookeeper.store import ZooKeeperStore
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
 from tests.support.servers import CALM, shared
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from dkronpy.store.contract import Store
+    from dkronpy.storage.store.contract import Store
 
 pytestmark = pytest.mark.needs("zookeeper-server")
 

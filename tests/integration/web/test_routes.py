@@ -12,7 +12,7 @@ import pytest
 from aiohttp import ClientSession
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.config import Scope, Token
+from dkronpy.cluster.config import Scope, Token
 from tests.support.api_node import ApiNode, api_node
 
 HTML = {"Accept": "text/html,application/xhtml+xml"}

@@ -12,9 +12,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 
-from dkronpy.gossip.codec.framing import PushPull, StreamReader, make_packet, make_stream
-from dkronpy.gossip.codec.messages import Address, Message, decode_message
-from dkronpy.gossip.context import (
+from dkronpy.cluster.gossip.codec.framing import PushPull, StreamReader, make_packet, make_stream
+from dkronpy.cluster.gossip.codec.messages import Address, Message, decode_message
+from dkronpy.cluster.gossip.context import (
     Effect,
     EventReceived,
     LeaveDone,
@@ -24,10 +24,10 @@ from dkronpy.gossip.context import (
     StartPushPull,
     StreamPing,
 )
-from dkronpy.gossip.profile import LAN, Profile
-from dkronpy.gossip.serf.serf import Serf
-from dkronpy.model.member import MemberStatus
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.profile import LAN, Profile
+from dkronpy.cluster.gossip.serf.serf import Serf
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.values.units import SECOND
 
 MS = SECOND // 1000
 

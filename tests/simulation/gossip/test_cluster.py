@@ -6,11 +6,11 @@ import random
 
 import pytest
 
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
-from dkronpy.gossip.profile import LAN, LOCAL, WAN, Profile
-from dkronpy.model.member import MemberStatus
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.cluster.gossip.profile import LAN, LOCAL, WAN, Profile
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.values.units import SECOND
 from tests.conftest import FULL, seeds
 from tests.simulation.gossip.network import MS, Network, SimNode
 

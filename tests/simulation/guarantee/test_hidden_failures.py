@@ -5,15 +5,15 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.channel import Receives
-from dkronpy.model.execution import Trigger
-from dkronpy.model.job import Concurrency, Job, Retry
-from dkronpy.model.outage import Notify, Problem
-from dkronpy.model.records import Backfill, BackfillPolicy
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.planning.oncall.outbox import MAX_SUBJECTS, Delivery
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Concurrency, Job, Retry
+from dkronpy.core.model.outage import Notify, Problem
+from dkronpy.core.model.records import Backfill, BackfillPolicy
+from dkronpy.core.model.runs.execution import Trigger
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.model.channel import Receives
+from dkronpy.features.alerts.state.outbox import MAX_SUBJECTS, Delivery
 from tests.simulation.test_on_call import URGENT, OnCall, hourly, play
 
 

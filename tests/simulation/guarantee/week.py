@@ -18,20 +18,20 @@ from types import SimpleNamespace
 import msgspec
 from msgspec.structs import asdict, replace
 
-from dkronpy.catalog.silences import ActiveSilences
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.channel import Channel
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.execution import State
-from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.order import Ended
-from dkronpy.model.outage import Notify, Occasion, Urgency
-from dkronpy.model.records import Backfill, BackfillPolicy
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.notify.gathering import current
-from dkronpy.planning.oncall.outbox import Delivery, in_order
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.outage import Notify, Occasion, Urgency
+from dkronpy.core.model.records import Backfill, BackfillPolicy
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.features.alerts.messages.gathering import current
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.features.alerts.state.outbox import Delivery, in_order
+from dkronpy.features.alerts.store.silences import ActiveSilences
 from tests.simulation.guarantee.checker import Attempt, Checker, Log, Message, Receiver, Settings, Span
 from tests.simulation.watched import Watched
 

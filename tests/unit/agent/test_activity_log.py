@@ -16,11 +16,11 @@ import pytest
 
 from dkronpy.agent import activity_log
 from dkronpy.agent.activity_log import ActivityLog
-from dkronpy.catalog.audit import ArchivedStore
-from dkronpy.catalog.controls import Controls
-from dkronpy.model.activity import AuditEntry
-from dkronpy.reports.processors import syslog
-from dkronpy.store.contract import Unavailable
+from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.features.reports.processors import syslog
+from dkronpy.storage.catalog.writers.audit import ArchivedStore
+from dkronpy.storage.catalog.writers.controls import Controls
+from dkronpy.storage.store.contract import Unavailable
 from tests.support.memory_store import Fault, MemoryData
 from tests.support.waiting import eventually
 from tests.unit.catalog.server import KEYS, NOW, server

@@ -9,15 +9,15 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.watchdog.alarms import GONE, OVER, AlarmKeeper
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.alert_kinds import ALARMS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.faults import Fault, RaisedBy
-from dkronpy.model.notification import Alarm
-from dkronpy.model.records import Drain
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.faults import Fault, RaisedBy
+from dkronpy.core.model.records import Drain
+from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.store.alarms import Alarms
+from dkronpy.features.alerts.watchdog.alarms import GONE, OVER, AlarmKeeper
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Delete, Put
 from tests.support.host import health_checks
 from tests.support.memory_store import Fault as StoreFault
 from tests.support.memory_store import MemoryData, MemoryStore

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.agent.drill import supervisor
+from dkronpy.features.drill.service import supervisor
 
 
 @pytest.mark.parametrize(

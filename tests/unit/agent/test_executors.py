@@ -10,11 +10,11 @@ import pytest
 from dkronpy.agent import executors
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.startup import tags_of
-from dkronpy.config import load
+from dkronpy.cluster.config import load
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.options.options import Description
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.options import Description
 
 
 def settings(*options):

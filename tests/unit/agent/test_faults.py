@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from dkronpy.agent.watchdog.cluster_faults import LONG_PAUSE, cluster_checks, failing_channels, overdue_fires
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Notification
-from dkronpy.model.records import Pause
-from dkronpy.model.units import DAY
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Pause
+from dkronpy.core.values.units import DAY
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.watchdog.cluster_faults import LONG_PAUSE, cluster_checks, failing_channels, overdue_fires
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.host import fake_host
 
 NOW = 1_800_000_000 * 10**9

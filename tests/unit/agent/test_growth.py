@@ -9,18 +9,18 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.alarms import AlarmKeeper
-from dkronpy.agent.watchdog.growth import SETTLED, GrowthWatcher, was_alone
-from dkronpy.catalog.alarms import Alarms, open_alarms
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.config import Backend
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.files import GossipFiles, Remembered
-from dkronpy.model.job import Job
-from dkronpy.model.member import EXECUTORS, Member, MemberStatus
-from dkronpy.model.untagged import ANY_SERVER, multiplied
-from dkronpy.store.contract import Store
+from dkronpy.cluster.config import Backend
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
+from dkronpy.features.alerts.model.untagged import ANY_SERVER, multiplied
+from dkronpy.features.alerts.store.alarms import Alarms, open_alarms
+from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
+from dkronpy.features.alerts.watchdog.growth import SETTLED, GrowthWatcher, was_alone
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.store.contract import Store
 from tests.support.host import health_checks
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import server

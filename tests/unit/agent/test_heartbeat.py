@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from dkronpy.agent.watchdog import heartbeat
-from dkronpy.agent.watchdog.watchdog import call_monitor
+from dkronpy.features.alerts.watchdog import heartbeat
+from dkronpy.features.alerts.watchdog.watchdog import call_monitor
 from tests.support.receiver import Receiver, receiver
 
 

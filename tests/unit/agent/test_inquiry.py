@@ -9,16 +9,16 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
-from dkronpy.agent.watchdog.inquiry import PAUSE, ROUND, Inquiry, in_short
-from dkronpy.agent.watchdog.watchdog import Watchdog
-from dkronpy.catalog.alert_kinds import ALARMS
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.faults import Faults
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm
-from dkronpy.model.order import Ended
-from dkronpy.node.fault_lane import MOST, WITHIN
-from dkronpy.planning.start_failures import IN_A_ROW, StartFailures
+from dkronpy.cluster.node.fault_lane import MOST, WITHIN
+from dkronpy.core.model.faults import Faults
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.planner.placement.start_failures import IN_A_ROW, StartFailures
+from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.watchdog.inquiry import PAUSE, ROUND, Inquiry, in_short
+from dkronpy.features.alerts.watchdog.watchdog import Watchdog
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.support import virtual_time
 from tests.support.host import fake_host
 

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.agent import startup
-from dkronpy.config import Settings
-from dkronpy.discovery import search
-from dkronpy.discovery.providers import DiscoveryError, Endpoint
-from dkronpy.model.faults import StartError
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.discovery import search
+from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint
+from dkronpy.core.model.faults import StartError
 
 OWN = ("10.0.0.7", 8946)
 """An address of the node itself that it doesn't advertise."""

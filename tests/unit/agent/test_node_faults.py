@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.agent.status import lack_of_room
-from dkronpy.agent.watchdog.node_faults import CAUSE_KNOWN, node_faults, wrong_clocks
-from dkronpy.model.faults import Faults, HealthCheck
+from dkronpy.core.model.faults import Faults, HealthCheck
+from dkronpy.features.alerts.watchdog.node_faults import CAUSE_KNOWN, node_faults, wrong_clocks
 from tests.support.host import health_checks
 
 GB = 1 << 30

@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.history.contract import HistoryError
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.figures import RunMark
-from dkronpy.model.job import Early, Job, JobState
-from dkronpy.model.records import Cursor, Pause, RunRecord, Sweep
-from dkronpy.planning.exclusions import pack
-from dkronpy.store.contract import Event
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Early, Job, JobState
+from dkronpy.core.model.records import Cursor, Pause, RunRecord, Sweep
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import RunMark
+from dkronpy.core.planner.timing.exclusions import pack
+from dkronpy.features.alerts.watchdog.overdue_fires import LATE, OverdueFires
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.store.contract import Event
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 

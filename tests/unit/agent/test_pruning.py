@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.history.contract import Retention
-from dkronpy.leader.upkeep import trusted_limits
-from dkronpy.model.retention import NO_LIMIT
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.leader.maintenance import trusted_limits
+from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.history.contract import Retention
 
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
 

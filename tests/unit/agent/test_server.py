@@ -12,13 +12,13 @@ import pytest
 
 from dkronpy.agent.agent import Agent
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.config import Settings
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication.files import Membership, Stage
+from dkronpy.cluster.replication.rules import Standing
+from dkronpy.core.model.records import LEASE, Epoch, Lease
 from dkronpy.features.alerts.feature import AlertsFeature
-from dkronpy.model.records import LEASE, Epoch, Lease
-from dkronpy.replication.files import Membership, Stage
-from dkronpy.replication.rules import Standing
-from dkronpy.store.contract import Put
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_store import MemoryStore
 
 KEYS = Keys("dkron", FEATURE_KINDS)

@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.alert_kinds import ALARMS, CHANNELS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.channel import Channel, ChannelRecord, Receives
-from dkronpy.model.faults import Fault
-from dkronpy.model.notification import Alarm, Notification
-from dkronpy.planning.oncall.outbox import Delivery
-from dkronpy.store.contract import Put
+from dkronpy.core.model.faults import Fault
+from dkronpy.features.alerts.kinds import ALARMS, CHANNELS
+from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Receives
+from dkronpy.features.alerts.model.notification import Alarm, Notification
+from dkronpy.features.alerts.state.outbox import Delivery
+from dkronpy.features.alerts.store.alarms import Alarms
+from dkronpy.features.alerts.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9

@@ -10,14 +10,14 @@ import pytest
 
 from dkronpy.agent import status
 from dkronpy.agent.status import log_cluster, log_node
-from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
-from dkronpy.model.job import Job
-from dkronpy.model.order import ExecutionStatus
-from dkronpy.model.records import TriggerRecord
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import Put
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.order import ExecutionStatus
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State, Trigger
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.support.api_node import ApiNode, api_node
 
 NOW = 1_795_000_000_000_000_000

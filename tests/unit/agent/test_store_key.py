@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.stores import store_key
-from dkronpy.model.faults import StartError
+from dkronpy.core.model.faults import StartError
 
 
 def test_the_key_is_made_once_and_private(tmp_path: Path) -> None:

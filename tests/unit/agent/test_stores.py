@@ -7,7 +7,7 @@ from itertools import chain
 import pytest
 
 from dkronpy.agent.stores import make_store
-from dkronpy.config import load
+from dkronpy.cluster.config import load
 from tests.support.stores import SERVERS
 
 PACKAGES = {"dynamodb": "aiobotocore", "etcd": "aetcd", "redis": "redis", "zookeeper": "kazoo"}
@@ -18,7 +18,7 @@ WITHOUT = """
 import sys
 sys.modules |= dict.fromkeys(sys.argv[2::2])
 from dkronpy.agent.stores import make_store
-from dkronpy.config import load
+from dkronpy.cluster.config import load
 from dkronpy.agent.startup import StartError
 for backend in sys.argv[1::2]:
     try:
@@ -41,4 +41,4 @@ def test_a_missing_package_is_named() -> None:
 @pytest.mark.parametrize("backend", SERVERS)
 def test_each_backend_has_a_store(backend: str) -> None:
     settings = load(["--server", f"--backend={backend}", "--backend-machine=a:1"], {}, search=[]).settings
-    assert type(make_store(settings)).__module__ == f"dkronpy.store.{backend}.store"
+    assert type(make_store(settings)).__module__ == f"dkronpy.storage.store.{backend}.store"

@@ -9,8 +9,8 @@ from typing import Any, cast
 
 import pytest
 
-from dkronpy.agent.watchdog.watchdog import IDLE, Watchdog
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.watchdog.watchdog import IDLE, Watchdog
 from tests.support.host import fake_host
 
 NOW = 1_800_000_000 * SECOND

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent import zones
-from dkronpy.agent.watchdog.node_faults import node_faults
 from dkronpy.agent.zones import HostZone, ZoneKeeper
-from dkronpy.catalog.cluster_zone import ClusterZones
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.cluster_zone import TAG, ClusterZone
-from dkronpy.model.member import Member
-from dkronpy.model.records import Epoch
-from dkronpy.model.units import DAY
-from dkronpy.schedule.zones import default_zone
-from dkronpy.store.contract import Put, Store
+from dkronpy.core.model.cluster_zone import TAG, ClusterZone
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.records import Epoch
+from dkronpy.core.schedule.zones import default_zone
+from dkronpy.core.values.units import DAY
+from dkronpy.features.alerts.watchdog.node_faults import node_faults
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
+from dkronpy.storage.store.contract import Put, Store
 from tests.support.host import health_checks
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import KEYS, server
@@ -98,7 +98,7 @@ async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
 def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZone()
     monkeypatch.delenv("TZ", raising=False)
-    for module in ("agent", "schedule"):
+    for module in ("agent", "core.schedule"):
         monkeypatch.setattr(f"dkronpy.{module}.zones.HOST_FILES", files)
 
     def faults_with(name: str) -> list[str]:

@@ -7,8 +7,8 @@ from aiohttp.test_utils import make_mocked_request
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.auth import host_name, is_own_page, names_node, same_origin
-from dkronpy.config import Settings
+from dkronpy.api.auth.origin import host_name, is_own_page, names_node, same_origin
+from dkronpy.cluster.config import Settings
 
 SETTINGS = Settings.model_validate({"server": True, "node_name": "node1"})
 

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.definitions import checked_job, merge, merged, warnings_of
-from dkronpy.model import executors
-from dkronpy.model.fields import SpecError
-from dkronpy.model.options import Description, Option, OptionType
+from dkronpy.api.jobs.validation import checked_job, merge, merged, warnings_of
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option, OptionType
+from dkronpy.core.values.fields import SpecError
 
 JOB: dict[str, Any] = {
     "name": "a",

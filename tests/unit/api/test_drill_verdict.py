@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.drill_verdict import Evidence, Mishap, judge, silence
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.drill.verdict import Evidence, Mishap, judge, silence
 
 ONE_NODE, EVERY_NODE = Job("a", tags={"server": "true:1"}), Job("a")
 FIRE = 100 * SECOND

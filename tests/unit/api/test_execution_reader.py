@@ -5,12 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.execution_reader import ExecutionReader
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import Query
-from dkronpy.model.execution import Execution, State
+from dkronpy.api.base.execution_reader import ExecutionReader
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.history.contract import Query
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 

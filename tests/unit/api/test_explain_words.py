@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.api.explain_words import standing
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.execution import ParentRun
+from dkronpy.api.runs.explain_words import standing
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.runs.execution import ParentRun
 
 
 def test_the_oldest_run_of_each_parent_counts() -> None:

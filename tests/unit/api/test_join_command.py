@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.api.join_command import CommandLineShape, JoinCommandShape, NoPlace, join_command
-from dkronpy.config import Address, Settings, changes, load
-from dkronpy.model.member import Member, MemberStatus
+from dkronpy.api.cluster.join_command import CommandLineShape, JoinCommandShape, NoPlace, join_command
+from dkronpy.cluster.config import Address, Settings, changes, load
+from dkronpy.core.model.nodes.member import Member, MemberStatus
 from tests.support.processes import free_port
 
 KEY = base64.b64encode(bytes(range(32))).decode()

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.executions import last_line
+from dkronpy.api.runs.executions import last_line
 
 
 @pytest.mark.parametrize(

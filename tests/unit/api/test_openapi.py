@@ -12,7 +12,7 @@ import pytest
 from aiohttp import web
 from openapi_spec_validator import validate
 
-from dkronpy.api.access import need_of
+from dkronpy.api.base.access import need_of
 from tests.support.api_node import api_node
 from tests.support.operations import specification
 

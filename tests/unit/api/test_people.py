@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dkronpy.api.answers import Problem
-from dkronpy.api.sign_in.people import Person, by_proxy
-from dkronpy.config import Settings, load
+from dkronpy.api.auth.oidc.people import Person, by_proxy
+from dkronpy.api.base.responses import Problem
+from dkronpy.cluster.config import Settings, load
 
 SETTINGS = Settings.model_validate(
     {

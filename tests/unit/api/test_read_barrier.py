@@ -6,14 +6,14 @@ import asyncio
 
 import pytest
 
-from dkronpy.api.execution_reader import ExecutionReader
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.records import RunRecord
-from dkronpy.store.contract import Event
+from dkronpy.api.base.execution_reader import ExecutionReader
+from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.store.contract import Event
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 from tests.support.virtual_time import run

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dkronpy.api.senders import address_of
-from dkronpy.config import Settings
+from dkronpy.api.base.client_address import address_of
+from dkronpy.cluster.config import Settings
 
 SETTINGS = Settings.model_validate({"server": True, "trusted_proxies": ["10.0.0.5", "10.1.0.0/16", "fd00::/64"]})
 

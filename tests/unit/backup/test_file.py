@@ -12,10 +12,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.backup.file import BackupError, BackupWriter, Counted, Header, Line, Piece, Run, Value, read
-from dkronpy.files.kinds import BACKUP
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.figures import Figures, JobFigures
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.storage.backup.file import BackupError, BackupWriter, Counted, Header, Line, Piece, Run, Value, read
+from dkronpy.util.files.kinds import BACKUP
 
 LINES: list[Line] = [
     Header(1, "0.1.0", "2026-11-26T14:00:00Z", "etcd", "dkron", 7),

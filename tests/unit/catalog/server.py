@@ -7,11 +7,11 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.job import Job
-from dkronpy.store.contract import Page
+from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.store.contract import Page
 from tests.support.memory_store import MemoryData, MemoryStore
 
 KEYS = Keys("dkron", FEATURE_KINDS)

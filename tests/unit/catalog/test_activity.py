@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.catalog.jobs import MAX_ANCESTORS
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.store.contract import Unavailable
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS
+from dkronpy.storage.store.contract import Unavailable
 from tests.support.memory_store import Fault, MemoryData
 from tests.unit.catalog.server import JOB, server
 

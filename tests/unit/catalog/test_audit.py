@@ -9,14 +9,14 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from dkronpy.catalog import audit as module
-from dkronpy.catalog.audit import OF_ADDRESS, OF_ALL, ROW, Auditor
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import ORIGIN
-from dkronpy.model.activity import Action, AuditEntry, ObjectKind
-from dkronpy.model.records import Epoch
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.auth.activity import Action, AuditEntry, ObjectKind
+from dkronpy.core.model.records import Epoch
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers import audit as module
+from dkronpy.storage.catalog.writers.audit import OF_ADDRESS, OF_ALL, ROW, Auditor
+from dkronpy.storage.catalog.writing import ORIGIN
+from dkronpy.storage.store.contract import Delete, Put
 from tests.support.memory_store import Fault, MemoryData, MemoryStore
 from tests.unit.catalog.server import KEYS, NOW, server
 

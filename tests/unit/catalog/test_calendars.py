@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.catalog.controls import MAX_RECORD, _with
-from dkronpy.model.calendar import Calendar, CalendarRevision
+from dkronpy.core.model.calendar import Calendar, CalendarRevision
+from dkronpy.storage.catalog.writers.controls import MAX_RECORD, _with
 
 
 def test_the_current_revision_is_always_kept() -> None:

@@ -8,16 +8,16 @@ from itertools import count
 
 import pytest
 
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.model.access import Level, Role
-from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.calendar import Calendar
-from dkronpy.model.records import ConcurrencyGroup
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import Put
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.calendar import Calendar
+from dkronpy.core.model.records import ConcurrencyGroup
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import KEYS, server
@@ -91,8 +91,8 @@ async def test_after_a_conflict_the_entry_tells_what_was_replaced(catalog: Catal
 
 
 async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.catalog.catalog.SEALING", 0)
-    monkeypatch.setattr("dkronpy.catalog.accounts._PAUSE", 0)
+    monkeypatch.setattr("dkronpy.storage.catalog.catalog.SEALING", 0)
+    monkeypatch.setattr("dkronpy.storage.catalog.writers.accounts._PAUSE", 0)
     mirror, leads = catalog.mirror, False
     await catalog.tokens.create("a", ["viewer"], 0, by="me")
     await catalog.secrets.put("a", "hunter2", None, by="me")

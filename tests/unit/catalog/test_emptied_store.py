@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.catalog.controls import Controls
-from dkronpy.catalog.keys import encode
-from dkronpy.model.records import Epoch
-from dkronpy.store.contract import Delete, Put, Unavailable
+from dkronpy.core.model.records import Epoch
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.controls import Controls
+from dkronpy.storage.store.contract import Delete, Put, Unavailable
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import JOB, KEYS, NOW, server
 

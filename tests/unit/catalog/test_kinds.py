@@ -11,8 +11,8 @@ import pytest
 
 import dkronpy
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import LOCAL, Keys
-from dkronpy.catalog.kinds import (
+from dkronpy.storage.catalog.keys import LOCAL, Keys
+from dkronpy.storage.catalog.kinds import (
     Backup,
     DeletedWithLast,
     Growth,

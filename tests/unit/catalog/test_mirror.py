@@ -7,10 +7,10 @@ import asyncio
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import ForeignValue, Mirror
-from dkronpy.model.job import Job
-from dkronpy.store.contract import Put
+from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import ForeignValue, Mirror
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_store import MemoryData, MemoryStore
 from tests.support.virtual_time import run
 
@@ -28,7 +28,7 @@ async def test_rejects_the_keys_of_dkron_1(key: str, value: bytes) -> None:
 
 async def test_the_first_load_does_not_block_other_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
     """A server that is told to stop while it reads 100,000 jobs must do so at once."""
-    monkeypatch.setattr("dkronpy.catalog.mirror._SLICE", 100)
+    monkeypatch.setattr("dkronpy.storage.catalog.mirror._SLICE", 100)
     store, count = MemoryStore(MemoryData()), 300
     await store.open()
     for start in range(0, count, 50):

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.job import Edit, JobState
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.job import Edit, JobState
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import JOB, KEYS, NOW, server
 

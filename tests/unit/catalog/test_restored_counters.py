@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.catalog.keys import encode
-from dkronpy.model.job import JobState
-from dkronpy.store.contract import Put
+from dkronpy.core.model.job import JobState
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import JOB, KEYS, server
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.catalog.controls import Controls
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.writing import JobNotFound
-from dkronpy.model.job import Job
-from dkronpy.store.contract import Delete, Put
+from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.controls import Controls
+from dkronpy.storage.catalog.writing import JobNotFound
+from dkronpy.storage.store.contract import Delete, Put
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import JOB, KEYS, NOW, server
 

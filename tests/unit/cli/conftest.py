@@ -10,8 +10,9 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli import context, main
-from dkronpy.schedule.zones import local_zone
+from dkronpy.cli import main
+from dkronpy.cli.base import context
+from dkronpy.core.schedule.zones import local_zone
 from tests.support.fake_api import FakeServer, serving
 
 NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)

@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from dkronpy.cli import agent_requirements
-from dkronpy.cli.agent_requirements import check_requirements
-from dkronpy.cli.context import CommandError
-from dkronpy.config import load
+from dkronpy.cli.base.context import CommandError
+from dkronpy.cli.cluster import agent_requirements
+from dkronpy.cli.cluster.agent_requirements import check_requirements
+from dkronpy.cluster.config import load
 
 
 def check(*options: str) -> None:

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from dkronpy.api import whatif
 from dkronpy.client import Client
+from dkronpy.features.whatif.api import whatif
 from tests.support.api_node import api_node
 from tests.support.fake_api import FakeServer
 from tests.support.loop_thread import loop_thread

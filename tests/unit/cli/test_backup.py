@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.backup.file import FORMAT, BackupWriter, Header, Value
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.model.channel import Channel, ChannelRecord
-from dkronpy.model.credentials import SecretRecord
-from dkronpy.model.job import Job
-from dkronpy.model.outage import Notify
+from dkronpy.core.model.auth.credentials import SecretRecord
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import Notify
+from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
+from dkronpy.storage.backup.file import FORMAT, BackupWriter, Header, Value
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.secrets import Sealing
 from tests.unit.cli.conftest import Dkron
 
 

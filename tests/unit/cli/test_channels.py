@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.channels import quiet_time
-from dkronpy.model.channel_kinds import KINDS
+from dkronpy.cli.alerts.channels import quiet_time
+from dkronpy.features.alerts.model.channel_kinds import KINDS
 from tests.support.fake_api import Answer, FakeServer, Request, problem
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_every_format import CHANNEL

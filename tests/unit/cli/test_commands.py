@@ -20,8 +20,8 @@ from typing import Any
 import pytest
 
 from dkronpy import __version__
-from dkronpy.cli import logs
 from dkronpy.cli.commands import build_parser
+from dkronpy.cli.runs import logs
 from dkronpy.client import Client, Unreachable, transport
 from tests.support.fake_api import (
     Answer,
@@ -56,12 +56,12 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
 
     assert table[1].startswith("backup")
     assert {name for name in loaded if name.startswith("dkronpy.")} == {
-        *("dkronpy.cli", "dkronpy.client", "dkronpy.model"),
-        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "parser", "context", "output", "terminal")),
-        "dkronpy.cli.streams",
-        *(f"dkronpy.cli.{name}" for name in ("tools", "jobs", "job_details", "schedules")),
+        *("dkronpy.cli", "dkronpy.client", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
+        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "base", "jobs")),
+        *(f"dkronpy.cli.base.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
+        *(f"dkronpy.cli.jobs.{name}" for name in ("commands", "details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "connection", "encoding", "transport", "values")),
-        *("dkronpy.model.units", "dkronpy.net", "dkronpy.net.hosts"),
+        *("dkronpy.core.values.units", "dkronpy.util.net", "dkronpy.util.net.hosts"),
     }
     heavy = {"aiohttp", "asyncio", "email", "msgspec", "pydantic", "ssl", "subprocess", "yaml"}
     if sys.version_info < (3, 14):  # argparse needs it since then

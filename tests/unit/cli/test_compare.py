@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.api.comparison_shapes import details_shape
-from dkronpy.cli import compare_logs
-from dkronpy.model.moving import Observation, OldRun, Subject
+from dkronpy.cli.migration import compare_logs
+from dkronpy.features.migration.api.shapes import details_shape
+from dkronpy.features.migration.model.move import Observation, OldRun, Subject
 from tests.support.comparing import DAY, MINUTE, START, TwoSides, two_sides
 from tests.support.fake_api import Answer, FakeServer
 from tests.unit.cli.conftest import Dkron

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.files.documents import read_documents
+from dkronpy.util.files.documents import read_documents
 from tests.unit.cli.conftest import Dkron, FakeServer
 
 CONFIG = """

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli import drill
+from dkronpy.cli.cluster import drill
 from dkronpy.client import Client
 from tests.support.fake_api import Answer, FakeServer, problem
 from tests.unit.cli.conftest import Dkron

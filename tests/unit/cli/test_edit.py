@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli import draft
-from dkronpy.cli.edit import written_fields
+from dkronpy.cli.base import draft
+from dkronpy.cli.jobs.edit import written_fields
 from tests.support.fake_api import Answer, FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.logs import OPEN
+from dkronpy.cli.runs.logs import OPEN
 from tests.support.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_client import sse
@@ -98,7 +98,7 @@ def test_ctrl_c_says_how_to_end_the_run(
         raise KeyboardInterrupt
 
     monkeypatch.setattr("dkronpy.client.Client.follow", interrupt)
-    monkeypatch.setattr("dkronpy.cli.logs.time.sleep", interrupt)
+    monkeypatch.setattr("dkronpy.cli.runs.logs.time.sleep", interrupt)
     run_server(server, seen)
     result = dkron("job", "run", "a", "-f")
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-from dkronpy.cli.terminal import width as cell_len
+from dkronpy.cli.base.terminal import width as cell_len
 from tests.support.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
 from tests.unit.cli.conftest import Dkron
 

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.cli import import_schedulers
-from dkronpy.importing import crontab_files
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.cli.migration import import_schedulers
+from dkronpy.features.migration.sources.cron import files
 from tests.support.fake_api import FakeServer, Request
 from tests.unit.cli.conftest import Dkron
 
@@ -145,7 +145,7 @@ DUMP = "cd /srv && dump > $(date +%F).sql"
 @pytest.fixture
 def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The files of this machine, which has no cron."""
-    monkeypatch.setattr(crontab_files, "_ROOT", tmp_path, raising=False)
+    monkeypatch.setattr(files, "_ROOT", tmp_path, raising=False)
     for folder in ("etc/crontabs", "usr/sbin"):
         (tmp_path / folder).mkdir(parents=True)
     return tmp_path

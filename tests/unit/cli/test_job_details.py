@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from copy import deepcopy
 from typing import Any
 
-from dkronpy.api.shapes import job_shape
-from dkronpy.cli.job_details import job_fields
-from dkronpy.model.job import JobState, parse_job
+from dkronpy.api.base.shapes import job_shape
+from dkronpy.cli.jobs.details import job_fields
+from dkronpy.core.model.job import JobState, parse_job
 from tests.unit.cli.conftest import NOW
 
 TIME = "2026-11-20T12:00:00Z"

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from dkronpy.backup.file import BackupWriter
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning import fires
-from dkronpy.schedule import parse
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.timing import fires
+from dkronpy.core.schedule import parse
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.backup.file import BackupWriter
 from tests.simulation.world import World
 from tests.support.recorded import backup_of
 from tests.support.releases import RELEASES

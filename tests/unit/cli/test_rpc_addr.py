@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from dkronpy.cli import members
-from dkronpy.config import addresses
+from dkronpy.cli.cluster import members
+from dkronpy.cluster.config import addresses
 from tests.support.fake_api import Answer, FakeServer
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_commands import member

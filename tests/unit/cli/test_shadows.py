@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.importing import mapped
-from dkronpy.model.moving import Counterpart, OldScheduler
+from dkronpy.features.migration.importer import mapped
+from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from tests.support.fake_api import FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron
 

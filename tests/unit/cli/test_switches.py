@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli import switches
+from dkronpy.cli.migration import switches
 from tests.support.fake_api import FakeServer, problem
 from tests.unit.cli.conftest import Dkron
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dkronpy.cli.terminal import parse_when, show_elapsed, show_relative
+from dkronpy.cli.base.terminal import parse_when, show_elapsed, show_relative
 
 NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)
 

@@ -14,11 +14,11 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli import output
+from dkronpy.cli.base import output
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.completion import SHELLS
 from dkronpy.cli.completion_scripts import grammar
-from dkronpy.cli.stats import quantile, sparkline
+from dkronpy.cli.runs.stats import quantile, sparkline
 from tests.support.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.cli import whatif_report
+from dkronpy.cli.jobs import whatif_report
 from dkronpy.client import Client
 from tests.support.api_node import NODE
 from tests.support.fake_api import FakeServer

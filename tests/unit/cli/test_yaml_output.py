@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.cli.yaml_output import to_yaml
-from dkronpy.files.documents import parse
+from dkronpy.cli.base.yaml_output import to_yaml
+from dkronpy.util.files.documents import parse
 
 _JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.comparing.terms import OwnFire
-from dkronpy.comparing.words import sentence
-from dkronpy.model.comparison import Mismatch, MismatchCause, MismatchKind
-from dkronpy.model.job import Concurrency
-from dkronpy.model.moving import OldRun
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.job import Concurrency
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.compare.terms import OwnFire
+from dkronpy.features.migration.compare.words import sentence
+from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind
+from dkronpy.features.migration.model.move import OldRun
 from tests.support.comparing import DAY, HOUR, MINUTE, START, two_sides
 
 WEEK = 7 * DAY

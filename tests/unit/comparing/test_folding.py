@@ -9,14 +9,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.comparing.folding import MAX_LANES, is_news, needed_since
-from dkronpy.comparing.terms import OwnFire, Terms, own_fires
-from dkronpy.history.rules import merged
-from dkronpy.model.execution import Execution, Obstacle, State
-from dkronpy.model.job import Concurrency, Handover
-from dkronpy.model.moving import OldRun
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import MAX_BYTES
+from dkronpy.core.model.job import Concurrency, Handover
+from dkronpy.core.model.runs.execution import Execution, Obstacle, State
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.compare.folding import MAX_LANES, is_news, needed_since
+from dkronpy.features.migration.compare.terms import OwnFire, Terms, own_fires
+from dkronpy.features.migration.model.move import OldRun
+from dkronpy.storage.history.rules import merged
+from dkronpy.storage.store.contract import MAX_BYTES
 from tests.support.comparing import DAY, HOUR, MINUTE, START, TwoSides, two_sides
 
 # ---- Time.

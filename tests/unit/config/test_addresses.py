@@ -6,8 +6,14 @@ import socket
 
 import pytest
 
-from dkronpy.config import addresses, load
-from dkronpy.config.addresses import Address, default_interface, interface_addresses, parse_address, reachable_ip
+from dkronpy.cluster.config import addresses, load
+from dkronpy.cluster.config.addresses import (
+    Address,
+    default_interface,
+    interface_addresses,
+    parse_address,
+    reachable_ip,
+)
 
 
 @pytest.mark.parametrize(

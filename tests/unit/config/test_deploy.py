@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import yaml
 
-from dkronpy.config import Backend, load
-from dkronpy.replication.files import DataDirectory
+from dkronpy.cluster.config import Backend, load
+from dkronpy.cluster.replication.files import DataDirectory
 
 ROOT = Path(__file__).parents[3]
 KEY = "AAECAwQFBgcICQoLDA0ODw=="

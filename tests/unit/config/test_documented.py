@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from dkronpy.config import load
-from dkronpy.config.settings import KEYS
+from dkronpy.cluster.config import load
+from dkronpy.cluster.config.settings import KEYS
 
 ROOT = Path(__file__).parents[3]
 KEY = "AAECAwQFBgcICQoLDA0ODw=="

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.config import ConfigError, load
-from dkronpy.config.keys import IGNORED
-from dkronpy.config.settings import KEYS
-from dkronpy.config.tokens import read_tokens
+from dkronpy.cluster.config import ConfigError, load
+from dkronpy.cluster.config.keys import IGNORED
+from dkronpy.cluster.config.settings import KEYS
+from dkronpy.cluster.config.tokens import read_tokens
 
 NAMES = [*KEYS, *(key.flag for key in KEYS.values()), *IGNORED, "config", "nonsense"]
 names = st.sampled_from(NAMES)

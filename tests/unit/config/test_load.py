@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.config import (
+from dkronpy.cluster.config import (
     Address,
     Backend,
     ConfigError,
@@ -23,11 +23,11 @@ from dkronpy.config import (
     load,
     reloaded,
 )
-from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, ValueKind
-from dkronpy.config.loading import CONFIG
-from dkronpy.config.settings import KEYS
-from dkronpy.model.retention import MOST_RUNS, NO_LIMIT
-from dkronpy.model.units import parse_duration
+from dkronpy.cluster.config.keys import IGNORED, IGNORED_SWITCHES, ValueKind
+from dkronpy.cluster.config.loading import CONFIG
+from dkronpy.cluster.config.settings import KEYS
+from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
+from dkronpy.core.values.units import parse_duration
 
 KEY = base64.b64encode(bytes(range(16))).decode()
 DOCS = Path(__file__).parents[3] / "docs" / "configuration.md"

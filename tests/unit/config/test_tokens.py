@@ -6,8 +6,8 @@ import hashlib
 
 import pytest
 
-from dkronpy.config import ConfigError, Scope, Token, load
-from dkronpy.config.tokens import read_tokens
+from dkronpy.cluster.config import ConfigError, Scope, Token, load
+from dkronpy.cluster.config.tokens import read_tokens
 
 LONG = "0123456789abcdef"
 

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.join_command import join_command
-from dkronpy.config import Address, ConfigError, changes, load
-from dkronpy.discovery.lines import parse_line
-from dkronpy.discovery.providers import Lookup
+from dkronpy.api.cluster.join_command import join_command
+from dkronpy.cluster.config import Address, ConfigError, changes, load
+from dkronpy.cluster.discovery.lines import parse_line
+from dkronpy.cluster.discovery.providers import Lookup
 
 PODS = Lookup("k8s", {"label_selector": "app=dkron,component=server", "namespace": "cron"})
 LINE = 'provider=k8s label_selector="app=dkron,component=server" namespace=cron'

@@ -12,14 +12,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.dsari.config import parse
-from dkronpy.dsari.config_files import default_directory, read, signature
-from dkronpy.dsari.jobs import load
-from dkronpy.dsari.values import InvalidConfig
-from dkronpy.model.executors import parse as parse_executor
-from dkronpy.model.job import Concurrency, Hash, Job
-from dkronpy.model.shell import ShellConfig
-from dkronpy.schedule.hashing import earlier_weekday
+from dkronpy.core.model.job import Concurrency, Hash, Job
+from dkronpy.core.options.executors import parse as parse_executor
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.schedule.hashing import earlier_weekday
+from dkronpy.features.dsari.config import parse
+from dkronpy.features.dsari.config_files import default_directory, read, signature
+from dkronpy.features.dsari.jobs import load
+from dkronpy.features.dsari.values import InvalidConfig
 
 Files = dict[str, str | dict[str, Any]]
 

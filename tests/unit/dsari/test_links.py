@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.dsari.config_files import read
-from dkronpy.dsari.values import InvalidConfig
+from dkronpy.features.dsari.config_files import read
+from dkronpy.features.dsari.values import InvalidConfig
 
 
 @pytest.mark.parametrize("name", ["dsari.json", "config.d", "config.d/more.yaml"])

@@ -8,10 +8,10 @@ from collections.abc import Iterable
 import msgspec
 import pytest
 
-from dkronpy.dsari.config import parse
-from dkronpy.dsari.config_files import Merged
-from dkronpy.dsari.jobs import unique_names
-from dkronpy.model.job import Job
+from dkronpy.core.model.job import Job
+from dkronpy.features.dsari.config import parse
+from dkronpy.features.dsari.config_files import Merged
+from dkronpy.features.dsari.jobs import unique_names
 
 FAMILY = ["web-backup", "web.backup", "Web Backup", "web backup", "web-backup-2", "WEB.BACKUP", "web-backup-x"]
 

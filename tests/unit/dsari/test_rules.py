@@ -12,12 +12,12 @@ import pytest
 from dateutil.rrule import rrulestr
 from msgspec.structs import replace
 
-from dkronpy.dsari.jobs import Content, load
-from dkronpy.importing.dsari import read_dsari
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning.fires import compiled
-from dkronpy.schedule import upcoming
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.schedule import upcoming
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.dsari.jobs import Content, load
+from dkronpy.features.migration.sources.dsari.importer import read_dsari
 
 NEW_YORK = "America/New_York"
 WINTER, SUMMER = datetime(2027, 1, 5, tzinfo=UTC), datetime(2027, 5, 5, tzinfo=UTC)

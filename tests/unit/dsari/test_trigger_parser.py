@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.dsari.trigger_parser import TriggerFile, parse
-from dkronpy.model.fields import SpecError
-from dkronpy.model.requests import TriggerSpec, to_trigger
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.requests import TriggerSpec, to_trigger
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.dsari.trigger_parser import TriggerFile, parse
 
 WRITTEN = 1_795_000_000 * SECOND
 """2026-11-18T11:06:40Z"""

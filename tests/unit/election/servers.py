@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.election.claims import Claims, Deposed
-from dkronpy.election.election import Election
-from dkronpy.election.leadership import Leadership
-from dkronpy.model.member import Member
-from dkronpy.model.records import Epoch
-from dkronpy.store.contract import Entry
+from dkronpy.cluster.election.claims import Claims, Deposed
+from dkronpy.cluster.election.election import Election
+from dkronpy.cluster.election.leadership import Leadership
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.records import Epoch
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.store.contract import Entry
 from tests.support.memory_store import MemoryData, MemoryStore
 
 KEYS = Keys("dkron")
@@ -33,7 +33,7 @@ def on_virtual_time(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=now, time_ns=lambda: int(now() * 1e9))
     monkeypatch.setattr("pysyncobj.syncobj.monotonicTime", now)
     for module in ("raft", "election", "leadership"):
-        monkeypatch.setattr(f"dkronpy.election.{module}.time", clock)
+        monkeypatch.setattr(f"dkronpy.cluster.election.{module}.time", clock)
 
 
 class Connections:

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from dkronpy.election.election import FIRST_WARNING, PATIENCE, REPEAT_WARNING, Bootstrap
+from dkronpy.cluster.election.election import FIRST_WARNING, PATIENCE, REPEAT_WARNING, Bootstrap
 
 
 def test_missing_servers_are_logged_once_and_then_rarely() -> None:

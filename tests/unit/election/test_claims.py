@@ -2,11 +2,11 @@ from __future__ import annotations
 
 import random
 
-from dkronpy.config.settings import MIN_LOST_AFTER
-from dkronpy.election.claims import LONGEST_FRESH, SPREAD, Claims
-from dkronpy.model.order import START_LEASE
-from dkronpy.model.records import LEASE
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.config.settings import MIN_LOST_AFTER
+from dkronpy.cluster.election.claims import LONGEST_FRESH, SPREAD, Claims
+from dkronpy.core.model.nodes.order import START_LEASE
+from dkronpy.core.model.records import LEASE
+from dkronpy.core.values.units import SECOND
 
 
 def test_an_election_permits_one_claim() -> None:

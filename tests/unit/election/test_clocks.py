@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.election.clocks import VALID, Clocks, Jumps
-from dkronpy.model.units import SECOND
-from dkronpy.rpc.channel import Offset
+from dkronpy.cluster.election.clocks import VALID, Clocks, Jumps
+from dkronpy.cluster.rpc.channel import Offset
+from dkronpy.core.values.units import SECOND
 
 
 def seen(*ahead: float, error: float = 0.0) -> Clocks:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.election.raft import BadMessage, Raft, check
+from dkronpy.cluster.election.raft import BadMessage, Raft, check
 
 
 class Clock:
@@ -24,7 +24,7 @@ clock = Clock()
 @pytest.fixture(autouse=True)
 def on_our_clock(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pysyncobj.syncobj.monotonicTime", clock)
-    monkeypatch.setattr("dkronpy.election.raft.time", SimpleNamespace(monotonic=clock))
+    monkeypatch.setattr("dkronpy.cluster.election.raft.time", SimpleNamespace(monotonic=clock))
 
 
 class Servers:

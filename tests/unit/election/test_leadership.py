@@ -9,11 +9,11 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.election import leadership
-from dkronpy.election.claims import Claims
-from dkronpy.election.leadership import Leadership
+from dkronpy.cluster.election import leadership
+from dkronpy.cluster.election.claims import Claims
+from dkronpy.cluster.election.leadership import Leadership
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
 from tests.support.memory_store import MemoryStore
 
 

@@ -7,14 +7,14 @@ import time
 
 import pytest
 
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import EMPTY, Mirror
-from dkronpy.election.claims import Outdated, claim, write_back
-from dkronpy.model.execution import Execution
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
-from dkronpy.model.units import SECOND
-from dkronpy.store.contract import Delete, Put
+from dkronpy.cluster.election.claims import Outdated, claim, write_back
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import EMPTY, Mirror
+from dkronpy.storage.store.contract import Delete, Put
 from tests.support.memory_store import MemoryStore
 from tests.support.virtual_time import run
 from tests.unit.election.servers import KEYS, Servers, on_virtual_time

@@ -7,10 +7,10 @@ import random
 
 import pytest
 
-from dkronpy.election.claims import FRESH, Claims
-from dkronpy.election.election import PATIENCE
-from dkronpy.model.records import LEASE
-from dkronpy.store.contract import renews
+from dkronpy.cluster.election.claims import FRESH, Claims
+from dkronpy.cluster.election.election import PATIENCE
+from dkronpy.core.model.records import LEASE
+from dkronpy.storage.store.contract import renews
 from tests.conftest import seeds
 from tests.support.memory_store import Fault
 from tests.support.virtual_time import run

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.definitions import checked_job, warnings_of
+from dkronpy.api.jobs.validation import checked_job, warnings_of
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import Context, found
 from dkronpy.executors.docker.options import container
 from dkronpy.executors.ecs.task import run_request
 from dkronpy.executors.kubernetes.following import from_image
-from dkronpy.model.fields import SpecError
-from dkronpy.model.member import Member
 
 found.installed()
 LEAST = {"docker": {"image": "alpine"}, "kubernetes": {"image": "alpine"}, "ecs": {"taskdefName": "report"}}

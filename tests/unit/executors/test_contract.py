@@ -12,12 +12,12 @@ from typing import Annotated, Literal
 import msgspec
 import pytest
 
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.model.nodes.order import Order
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Option, OptionType
 from dkronpy.executors import Command, Duration, Executor, ExecutorOptions, Failed, Size, found
 from dkronpy.executors.contract import missing_package
-from dkronpy.model import executors
-from dkronpy.model.job import parse_job
-from dkronpy.model.options import Option, OptionType
-from dkronpy.model.order import Order
 from dkronpy.plugins.found import EXECUTORS, offered
 
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from botocore.exceptions import ClientError, NoCredentialsError
 
+from dkronpy.core.model.auth.roles import Access, Level, Role, refusals
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.options import executors
 from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.ecs.aws import AwsError
 from dkronpy.executors.ecs.options import EcsOptions
 from dkronpy.executors.ecs.task import run_request, task_end
-from dkronpy.model import executors
-from dkronpy.model.access import Access, Level, Role, refusals
-from dkronpy.model.job import parse_job
-from dkronpy.model.limits import Limits
 
 found.installed()
 NAMED = {"taskdefName": "report"}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.options import executors
 from dkronpy.executors.found import installed
-from dkronpy.model import executors
-from dkronpy.model.job import parse_job
 
 
 @pytest.fixture(autouse=True)

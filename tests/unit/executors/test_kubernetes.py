@@ -8,6 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.options import executors
 from dkronpy.executors import found
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import cluster
@@ -15,8 +17,6 @@ from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.following import LEASE, Following, deadline, from_image, manifest, new_name
 from dkronpy.executors.kubernetes.options import KubernetesOptions, read_template
 from dkronpy.executors.kubernetes.pod import End, Position
-from dkronpy.model import executors
-from dkronpy.model.job import parse_job
 
 found.installed()
 CONTEXT = Context(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from dkronpy.core.options import executors
 from dkronpy.executors import found
-from dkronpy.model import executors
 
 KAFKA = {"brokerAddress": "localhost:9092,another.host", "topic": "a"}
 NATS = {"url": "tls://nats.demo.io:4443", "subject": "a"}

@@ -8,7 +8,7 @@ import struct
 
 import pytest
 
-from dkronpy.files.bolt import BoltError, entries
+from dkronpy.util.files.bolt import BoltError, entries
 from tests.support.bolt_file import PAGE, BoltFile
 from tests.support.dkron_data import BOLTDB, V1
 

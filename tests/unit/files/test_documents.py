@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.files.documents import Number, parse, parse_one, read_documents
-from dkronpy.files.text import FormatError
+from dkronpy.util.files.documents import Number, parse, parse_one, read_documents
+from dkronpy.util.files.text import FormatError
 
 BOMB = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n" + "".join(
     f"a{i}: &a{i} [{', '.join([f'*a{i - 1}'] * 9)}]\n" for i in range(1, 9)

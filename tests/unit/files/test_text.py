@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from dkronpy.files.text import FormatError, decoded, read_bytes
+from dkronpy.util.files.text import FormatError, decoded, read_bytes
 
 TEXT = "jobs:\n  größe: {}\n"
 

@@ -7,10 +7,10 @@ import random
 
 import pytest
 
-from dkronpy.gossip.codec.msgpack import CodecError, pack
-from dkronpy.gossip.codec.records import encode
-from dkronpy.gossip.serf.coordinates import Coordinate, LocalCoordinate
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
+from dkronpy.cluster.gossip.codec.records import encode
+from dkronpy.cluster.gossip.serf.coordinates import Coordinate, LocalCoordinate
+from dkronpy.core.values.units import SECOND
 
 MS = SECOND // 1000
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.gossip.codec.framing import Keyring, key_digest
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.context import GossipError
-from dkronpy.gossip.files import GossipFiles, Remembered
-from dkronpy.gossip.serf.serf import Clocks
+from dkronpy.cluster.gossip.codec.framing import Keyring, key_digest
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.context import GossipError
+from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.cluster.gossip.serf.serf import Clocks
 
 OLD, NEW, OTHER = bytes(16), bytes(range(16)), bytes(range(32))
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.gossip.codec.messages import (
+from dkronpy.cluster.gossip.codec.messages import (
     Ack,
     Address,
     Alive,
@@ -26,9 +26,9 @@ from dkronpy.gossip.codec.messages import (
     ip_bytes,
     ip_text,
 )
-from dkronpy.gossip.codec.msgpack import CodecError, pack
-from dkronpy.gossip.codec.records import MAX_TEXT, Record, decode, encode, go_name
-from dkronpy.gossip.codec.serf_messages import (
+from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
+from dkronpy.cluster.gossip.codec.records import MAX_TEXT, Record, decode, encode, go_name
+from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
     KeyResponse,

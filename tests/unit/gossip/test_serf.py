@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.gossip.codec.framing import Keyring, make_packet, read_packet
-from dkronpy.gossip.codec.messages import Address, Alive, Dead, Ping, User, decode_message, ip_bytes
-from dkronpy.gossip.codec.msgpack import CodecError, pack
-from dkronpy.gossip.codec.serf_messages import (
+from dkronpy.cluster.gossip.codec.framing import Keyring, make_packet, read_packet
+from dkronpy.cluster.gossip.codec.messages import Address, Alive, Dead, Ping, User, decode_message, ip_bytes
+from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
+from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
     KeyResponse,
@@ -30,7 +30,7 @@ from dkronpy.gossip.codec.serf_messages import (
     encode_relay,
     encode_serf,
 )
-from dkronpy.gossip.context import (
+from dkronpy.cluster.gossip.context import (
     EventReceived,
     KeyringChanged,
     LeaveDone,
@@ -42,12 +42,12 @@ from dkronpy.gossip.context import (
     SendPacket,
     StartPushPull,
 )
-from dkronpy.gossip.profile import LAN
-from dkronpy.gossip.serf.lamport import KEPT, MAX_ITEMS, LamportClock, Recent
-from dkronpy.gossip.serf.members import TagsError, decode_tags, encode_tags
-from dkronpy.gossip.serf.serf import Clocks, Serf
-from dkronpy.model.member import MemberStatus
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.profile import LAN
+from dkronpy.cluster.gossip.serf.lamport import KEPT, MAX_ITEMS, LamportClock, Recent
+from dkronpy.cluster.gossip.serf.members import TagsError, decode_tags, encode_tags
+from dkronpy.cluster.gossip.serf.serf import Clocks, Serf
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.values.units import SECOND
 from tests.conftest import FULL, seeds
 from tests.support.datagrams import mutated
 

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.gossip.codec.framing import PushPull
-from dkronpy.gossip.codec.messages import (
+from dkronpy.cluster.gossip.codec.framing import PushPull
+from dkronpy.cluster.gossip.codec.messages import (
     Ack,
     Address,
     Alive,
@@ -25,14 +25,20 @@ from dkronpy.gossip.codec.messages import (
     decode_message,
     ip_bytes,
 )
-from dkronpy.gossip.codec.msgpack import CodecError
-from dkronpy.gossip.context import Context, Effect, SendPacket, StartPushPull, StreamPing
-from dkronpy.gossip.profile import LAN
-from dkronpy.gossip.swim.nodes import Node, Nodes
-from dkronpy.gossip.swim.outlet import Broadcasts, push_pull_interval, retransmits, suspicion_left, suspicion_timeout
-from dkronpy.gossip.swim.probing import Awareness
-from dkronpy.gossip.swim.swim import Swim
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.context import Context, Effect, SendPacket, StartPushPull, StreamPing
+from dkronpy.cluster.gossip.profile import LAN
+from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
+from dkronpy.cluster.gossip.swim.outlet import (
+    Broadcasts,
+    push_pull_interval,
+    retransmits,
+    suspicion_left,
+    suspicion_timeout,
+)
+from dkronpy.cluster.gossip.swim.probing import Awareness
+from dkronpy.cluster.gossip.swim.swim import Swim
+from dkronpy.core.values.units import SECOND
 
 VSN = bytes((1, 5, 2, 2, 5, 4))
 ME = Address("10.0.0.1", 8946)

@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.gossip.codec import lzw
-from dkronpy.gossip.codec.framing import (
+from dkronpy.cluster.gossip.codec import lzw
+from dkronpy.cluster.gossip.codec.framing import (
     MAX_PACKET,
     MAX_PARTS,
     MAX_STREAM,
@@ -30,7 +30,7 @@ from dkronpy.gossip.codec.framing import (
     make_stream,
     read_packet,
 )
-from dkronpy.gossip.codec.messages import (
+from dkronpy.cluster.gossip.codec.messages import (
     Ack,
     Message,
     Nack,
@@ -41,8 +41,8 @@ from dkronpy.gossip.codec.messages import (
     User,
     encode_message,
 )
-from dkronpy.gossip.codec.msgpack import MAX_DEPTH, MAX_VALUES, CodecError, Incomplete, pack, unpack
-from dkronpy.gossip.codec.serf_messages import decode_serf
+from dkronpy.cluster.gossip.codec.msgpack import MAX_DEPTH, MAX_VALUES, CodecError, Incomplete, pack, unpack
+from dkronpy.cluster.gossip.codec.serf_messages import decode_serf
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.history.postgresql.history import separated
+from dkronpy.storage.history.postgresql.history import separated
 
 HOST = "postgresql://u:p%2F@a,b/d"
 

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from dkronpy.history.contract import HistoryError
-from dkronpy.history.database import Turns
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.history.database import Turns
 
 
 async def test_a_write_cancelled_by_its_driver_does_not_block_others() -> None:

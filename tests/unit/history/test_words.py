@@ -7,7 +7,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.history.sql.statements import possible_spans, word_parts, words_of
+from dkronpy.storage.history.sql.statements import possible_spans, word_parts, words_of
 
 texts = st.lists(st.sampled_from([b"a", b"b", b"ab", b" ", b"\n", b"\t ", b"\xff", b"\xc3", b"\0", b"."])).map(b"".join)
 

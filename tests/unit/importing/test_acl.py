@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing.acl_policies import CAPABILITIES, read_policies
-from dkronpy.importing.acl_roles import roles_for
-from dkronpy.model.access import Access, Need, Role
-from dkronpy.model.fields import validated
+from dkronpy.core.model.auth.roles import Access, Need, Role
+from dkronpy.core.values.fields import validated
+from dkronpy.features.migration.sources.dkron.acl_policies import CAPABILITIES, read_policies
+from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
 
 ALL = " ".join(CAPABILITIES)
 CLUSTER = {"/v1/members": "read", "/v1/leader": "read"}

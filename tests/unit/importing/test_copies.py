@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.importing import systemd
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.nrpe import Options, read_nrpe
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+from dkronpy.features.migration.sources.systemd import importer
 from tests.support.readings import command_of
 from tests.unit.importing.test_systemd import ETC, LIB, NIGHT, NOW, SERVICE, write
 
@@ -18,7 +18,7 @@ LOCAL = "[Service]\nExecStart=/bin/local\n"
 
 
 def timer(path: Path) -> Mapped:
-    (job,) = systemd.read_timers([path], "", NOW)
+    (job,) = importer.read_timers([path], "", NOW)
     return job
 
 
@@ -33,7 +33,7 @@ def test_a_copy_never_gets_the_service_of_this_machine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str, name: str, local: str
 ) -> None:
     write(tmp_path, {f"{folder}/{name}.timer": NIGHT, f"here/{local}.service": LOCAL})
-    monkeypatch.setattr(systemd, "SYSTEM", (tmp_path / "here",))
+    monkeypatch.setattr(importer, "SYSTEM", (tmp_path / "here",))
     assert f"can't find {name}.service" in timer(tmp_path / folder / f"{name}.timer").problem
 
 

@@ -13,13 +13,13 @@ from cronsim import CronSim
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_files import has_users
-from dkronpy.importing.crontab_recording import recorded
-from dkronpy.importing.mapped import Mapped
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.schedule import local_zone
+from dkronpy.core.schedule import local_zone
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.cron.files import has_users
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.recording import recorded
 from tests.support.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.files.text import read_text
-from dkronpy.importing import crontab_files
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs, has_users, own_name
-from dkronpy.importing.crontab_lines import taken_mark
-from dkronpy.importing.crontab_matching import Origin, match_jobs
-from dkronpy.importing.crontab_recording import recorded
-from dkronpy.model.moving import Counterpart, OldScheduler
+from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.cron import files
+from dkronpy.features.migration.sources.cron.files import Given, crontab_of, find_crontabs, has_users, own_name
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.lines import taken_mark
+from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
+from dkronpy.features.migration.sources.cron.recording import recorded
+from dkronpy.util.files.text import read_text
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def found(name: Path) -> tuple[list[Crontab], str]:
 
 @pytest.mark.parametrize("debian", [True, False])
 def test_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, debian: bool) -> None:
-    monkeypatch.setattr(crontab_files, "_DEBIAN", tmp_path if debian else tmp_path / "missing")
+    monkeypatch.setattr(files, "_DEBIAN", tmp_path if debian else tmp_path / "missing")
     folder = tmp_path / "cron.d"
     folder.mkdir()
     for name in ("b", "a", "a.sh", "a~", "a.dpkg-old", ".placeholder"):

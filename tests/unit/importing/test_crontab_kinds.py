@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_kinds import difference, machine_cron
-from dkronpy.importing.crontab_times import cron_fires
-from dkronpy.importing.mapped import Mapped
-from dkronpy.model.moving import CronKind
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.kinds import difference, machine_cron
+from dkronpy.features.migration.sources.cron.times import cron_fires
 from tests.support.readings import command_of, fires_here
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")

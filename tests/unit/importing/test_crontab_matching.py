@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_matching import Origin, match_jobs
-from dkronpy.importing.mapped import targeted
-from dkronpy.model.moving import CronKind
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.features.migration.importer.mapped import targeted
+from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
 
 Jobs = dict[str, Any]
 TAGS = {"node": "db1"}

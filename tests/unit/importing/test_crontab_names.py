@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.model.fields import check_name
+from dkronpy.core.values.fields import check_name
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 
 
 def names_in(text: str) -> list[str]:

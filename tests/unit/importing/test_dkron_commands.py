@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.importing.dkron_data.state import DkronState
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.sources.dkron.data.state import DkronState
 from tests.support.dkron_directory import (
     WRITTEN,
     delete_executions,

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dkron_data.directory import is_data_dir, read_data_dir
-from dkronpy.importing.dkron_sources import read_boltdb, read_json
-from dkronpy.importing.dump import DumpError
-from dkronpy.importing.mapping import mapped
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.dump import DumpError
+from dkronpy.features.migration.sources.dkron.data.directory import is_data_dir, read_data_dir
+from dkronpy.features.migration.sources.dkron.importer import mapped
+from dkronpy.features.migration.sources.dkron.readers import read_boltdb, read_json
 from tests.support.dkron_data import unpack_data_dir
 from tests.support.dkron_directory import (
     WRITTEN,

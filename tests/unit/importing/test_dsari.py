@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from dkronpy.importing.dsari import Found, read_dsari, stored_name
+from dkronpy.features.migration.sources.dsari.importer import Found, read_dsari, stored_name
 
 
 def found(directory: Path, text: str, stored: list[dict[str, Any]] | None = None) -> Found:

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dsari_runs import DsariRun
-from dkronpy.importing.dsari_transfer import OutputError, execution, executions, output_size
-from dkronpy.model.requests import MAX_OUTPUT
+from dkronpy.core.model.requests import MAX_OUTPUT
+from dkronpy.features.migration.sources.dsari.runs import DsariRun
+from dkronpy.features.migration.sources.dsari.transfer import OutputError, execution, executions, output_size
 
 
 def run(trigger: dict[str, Any] | None = None, data: dict[str, Any] | None = None) -> DsariRun:

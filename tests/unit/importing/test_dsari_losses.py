@@ -9,8 +9,8 @@ from unittest.mock import create_autospec
 import pytest
 
 from dkronpy.client import Client
-from dkronpy.importing.dsari_runs import Runs
-from dkronpy.importing.dsari_transfer import losses
+from dkronpy.features.migration.sources.dsari.runs import Runs
+from dkronpy.features.migration.sources.dsari.transfer import losses
 
 HERE = dict.fromkeys(("count", "age", "size", "failed_count", "failed_age", "output", "max_runs", "max_output"), None)
 DAY = 86_400

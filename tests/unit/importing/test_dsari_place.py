@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dsari import find_place
+from dkronpy.features.migration.sources.dsari.importer import find_place
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from dkronpy.importing.dsari_runs import DsariRun, Runs
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.migration.sources.dsari.runs import DsariRun, Runs
 
 BERLIN = ZoneInfo("Europe/Berlin")
 

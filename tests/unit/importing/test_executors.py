@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from dkronpy.client import NotFound
-from dkronpy.importing.changes import ChangeKind
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.outlook import with_executors
-from dkronpy.model import executors
-from dkronpy.model.options import Description, Option
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.importer.outlook import with_executors
 
 
 class Server:

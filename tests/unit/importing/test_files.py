@@ -14,9 +14,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing import dkron_sources
-from dkronpy.importing.dkron_sources import read_boltdb, read_json
-from dkronpy.importing.dump import DumpError
+from dkronpy.features.migration.importer.dump import DumpError
+from dkronpy.features.migration.sources.dkron import readers
+from dkronpy.features.migration.sources.dkron.readers import read_boltdb, read_json
 from tests.support.dkron_data import BOLTDB, KEYSPACE
 
 
@@ -30,7 +30,7 @@ def test_waits_while_dkron_writes_the_file(tmp_path: Path, monkeypatch: pytest.M
         assert len(read_boltdb(path, KEYSPACE).jobs) == 11
         release.join()
         fcntl.flock(dkron, fcntl.LOCK_EX)
-        monkeypatch.setattr(dkron_sources, "LOCK_WAIT", 0.1)
+        monkeypatch.setattr(readers, "LOCK_WAIT", 0.1)
         with pytest.raises(DumpError, match="locked by another program"):
             read_boltdb(path, KEYSPACE)
 

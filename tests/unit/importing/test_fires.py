@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from dkronpy.api.definitions import checked_job
+from dkronpy.api.jobs.validation import checked_job
 from dkronpy.client import Client
-from dkronpy.importing.outlook import FiresHere
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.importer.outlook import FiresHere
 from tests.support.fake_api import FakeServer, Request, serving
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")

@@ -9,16 +9,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.api.definitions import checked_job
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.core.options.executors import check
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
 from dkronpy.executors.found import installed
 from dkronpy.executors.kubernetes.options import read_template
-from dkronpy.files.documents import Number
-from dkronpy.importing.changes import ChangeKind
-from dkronpy.importing.kubernetes import manifests, read_cron_jobs, with_former_names
-from dkronpy.importing.mapped import Mapped
-from dkronpy.model.executors import check
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.kubernetes.importer import manifests, read_cron_jobs, with_former_names
+from dkronpy.util.files.documents import Number
 from tests.support.readings import command_of, fires_here, kinds
 
 installed()

@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.definitions import checked_job
-from dkronpy.importing.changes import ChangeKind
-from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.mapping import mapped
-from dkronpy.model.execution import State
-from dkronpy.model.names import name_for
-from dkronpy.model.requests import parse_execution
-from dkronpy.model.times import parse_rfc3339
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.core.model.names import name_for
+from dkronpy.core.model.requests import parse_execution
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.dump import Dump, DumpError, from_documents, from_pairs
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.dkron.importer import mapped
 from tests.support.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
 
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.importing.nrpe import Options, read_nrpe
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
 from tests.support.readings import command_of, kinds
 
 FILE = """\

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.oncalendar import Calendar, CalendarError, parse_calendar
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.systemd.oncalendar import Calendar, CalendarError, parse_calendar
 from tests.support.readings import fires_here
 
 FIRES_BY_SYSTEMD = json.loads((Path(__file__).parent / "systemd_fires.json").read_text())

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_recording import recorded
+from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.recording import recorded
 
 PROGRAM = "/usr/bin/dkron record"
 

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing.changes import ChangeKind
-from dkronpy.importing.dkron_schedules import fires, translated
-from dkronpy.importing.dump import Dialect
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.schedule import parse, upcoming
+from dkronpy.core.schedule import parse, upcoming
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.dump import Dialect
+from dkronpy.features.migration.sources.dkron.schedules import fires, translated
 
 V1, V4 = Dialect.V1, Dialect.V4
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")

@@ -10,14 +10,21 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.importing import systemd
-from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.systemd import read_timers
-from dkronpy.importing.unit_commands import Specifiers, commands_of
-from dkronpy.importing.unit_files import Unit, UnitError, parse_unit, split_commands, split_words, time_span
-from dkronpy.importing.unit_service import variables
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.sources.systemd import importer
+from dkronpy.features.migration.sources.systemd.importer import read_timers
+from dkronpy.features.migration.sources.systemd.unit_commands import Specifiers, commands_of
+from dkronpy.features.migration.sources.systemd.unit_files import (
+    Unit,
+    UnitError,
+    parse_unit,
+    split_commands,
+    split_words,
+    time_span,
+)
+from dkronpy.features.migration.sources.systemd.unit_service import variables
 from tests.support.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
@@ -157,7 +164,7 @@ def test_a_unit_in_etc_replaces_the_one_in_usr_lib(tmp_path: Path) -> None:
 
 def test_timers_can_be_given_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(tmp_path, {f"{LIB}/a.timer": NIGHT, f"{LIB}/a.service": SERVICE})
-    monkeypatch.setattr(systemd, "SYSTEM", (tmp_path / ETC, tmp_path / LIB))
+    monkeypatch.setattr(importer, "SYSTEM", (tmp_path / ETC, tmp_path / LIB))
     (job,) = read_timers([Path("a.timer")], "", NOW)
     assert (job.place, job.document["schedule"]) == (str(tmp_path / LIB / "a.timer"), "0 2 * * *")
 

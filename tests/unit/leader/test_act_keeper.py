@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.catalog.controls import Controls
-from dkronpy.history.contract import AuditQuery, HistoryError
-from dkronpy.leader import upkeep
-from dkronpy.leader.upkeep import AuditKeeper
+from dkronpy.cluster.leader import maintenance
+from dkronpy.cluster.leader.maintenance import AuditKeeper
+from dkronpy.storage.catalog.writers.controls import Controls
+from dkronpy.storage.history.contract import AuditQuery, HistoryError
 from tests.support.memory_history import MemoryActs
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import NOW, server
@@ -17,8 +17,8 @@ DAY = 86_400 * 1_000_000_000
 
 @pytest.fixture(autouse=True)
 def few(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(upkeep, "KEPT", 10)
-    monkeypatch.setattr(upkeep, "KEPT_ALONE", 50)
+    monkeypatch.setattr(maintenance, "KEPT", 10)
+    monkeypatch.setattr(maintenance, "KEPT_ALONE", 50)
 
 
 async def test_acts_leave_the_store_once_they_are_in_the_history() -> None:

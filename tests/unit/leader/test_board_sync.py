@@ -11,13 +11,13 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.leader import board_sync
-from dkronpy.leader.board_sync import unadopted_edits
-from dkronpy.model.job import Edit, Job
-from dkronpy.store.contract import Page
+from dkronpy.cluster.leader import board_sync
+from dkronpy.cluster.leader.board_sync import unadopted_edits
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.store.contract import Page
 from tests.support.memory_store import MemoryStore
 from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading

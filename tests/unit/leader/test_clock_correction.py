@@ -7,19 +7,19 @@ import time
 
 import pytest
 
-from dkronpy.catalog.keys import encode
-from dkronpy.election.claims import Deposed
-from dkronpy.history.contract import Query
-from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.resources import Resources
-from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import Cursor, Pause, RunRecord
-from dkronpy.model.units import SECOND
-from dkronpy.planning.clock_correction import MARGIN
-from dkronpy.planning.exclusions import early_fires
-from dkronpy.store.contract import Put
+from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor, Pause, RunRecord
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.planner.timing.clock_correction import MARGIN
+from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.history.contract import Query
+from dkronpy.storage.store.contract import Put
 from tests.unit.leader.test_sessions import Bench, leading
 
 DAY = 86_400 * SECOND

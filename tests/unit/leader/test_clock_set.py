@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 
-from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.term import take_over
-from dkronpy.model.job import Job
-from dkronpy.model.member import Member
-from dkronpy.model.units import SECOND
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.term import take_over
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.units import SECOND
 from tests.support.virtual_time import on_virtual_clocks
 from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading

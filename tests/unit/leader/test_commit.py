@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.election.claims import Deposed
-from dkronpy.leader.commit import Committer
-from dkronpy.model.records import Cursor, Epoch
-from dkronpy.planning.step import Step
-from dkronpy.store.contract import MAX_PARTS, Put, TooLarge
+from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.leader.commit import Committer
+from dkronpy.core.model.records import Cursor, Epoch
+from dkronpy.core.planner.step import Step
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.store.contract import MAX_PARTS, Put, TooLarge
 from tests.support.memory_store import MemoryStore
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.leader import connections as keeper
-from dkronpy.leader.connections import news, offered
-from dkronpy.model import executors
-from dkronpy.model.job import Job
-from dkronpy.model.member import EXECUTORS, Member, MemberStatus
-from dkronpy.model.options import Description, Option, OptionType
-from dkronpy.model.order import Inventory
+from dkronpy.cluster.leader import connections as keeper
+from dkronpy.cluster.leader.connections import news, offered
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
+from dkronpy.core.model.nodes.order import Inventory
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option, OptionType
 from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading
 

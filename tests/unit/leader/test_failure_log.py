@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from dkronpy.leader import failure_log
-from dkronpy.leader.failure_log import LINES, LINES_OF_JOB, FailureLog
-from dkronpy.model.execution import Execution, State
+from dkronpy.cluster.leader import failure_log
+from dkronpy.cluster.leader.failure_log import LINES, LINES_OF_JOB, FailureLog
+from dkronpy.core.model.runs.execution import Execution, State
 
 S = 1_000_000_000
 

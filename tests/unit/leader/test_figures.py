@@ -12,14 +12,14 @@ from fastdigest import TDigest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.exporter import Exporter
-from dkronpy.history.contract import HistoryError
-from dkronpy.leader.figures import ENOUGH, FigureKeeper
-from dkronpy.metrics.job_metrics import QUANTILES, JobText, quantiles_among
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.figures import MAX_RECENT, JobFigures
-from dkronpy.model.job import Hash, Job, JobState, last_of
-from dkronpy.planning.counters import Folded, counted, uncounted
+from dkronpy.cluster.leader.figures import ENOUGH, FigureKeeper
+from dkronpy.cluster.metrics.exporter import Exporter
+from dkronpy.cluster.metrics.job_metrics import QUANTILES, JobText, quantiles_among
+from dkronpy.core.model.job import Hash, Job, JobState, last_of
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import MAX_RECENT, JobFigures
+from dkronpy.core.planner.counters import Folded, counted, uncounted
+from dkronpy.storage.history.contract import HistoryError
 from tests.support.memory_history import MemoryHistory
 
 SECOND = 1_000_000_000

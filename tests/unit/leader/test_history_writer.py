@@ -9,15 +9,15 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import History, HistoryError, HistoryFull, Query
-from dkronpy.history.store.history import StoreHistory
-from dkronpy.leader.history_writer import HistoryWriter, Stored
-from dkronpy.model.checks import CheckStatus
-from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.order import Ended
-from dkronpy.planning.results import lost
-from dkronpy.store.contract import MAX_BYTES
+from dkronpy.cluster.leader.history_writer import HistoryWriter, Stored
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
+from dkronpy.core.options.checks import CheckStatus
+from dkronpy.core.planner.results import lost
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, Query
+from dkronpy.storage.history.store.history import StoreHistory
+from dkronpy.storage.store.contract import MAX_BYTES
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 
@@ -76,7 +76,7 @@ async def test_a_full_history_is_reported_sooner_than_an_unavailable_one(
 
     async with asyncio.timeout(60):
         assert await failing_for(HistoryError("it is away")) is None
-        monkeypatch.setattr("dkronpy.leader.history_writer.PATIENCE", 0.0)
+        monkeypatch.setattr("dkronpy.cluster.leader.history_writer.PATIENCE", 0.0)
         assert writer.fault == "it is away"
         monkeypatch.undo()
         history.broken = None

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from dkronpy.history.contract import HistoryError
-from dkronpy.leader import upkeep
-from dkronpy.leader.upkeep import SHARE, index_outputs
+from dkronpy.cluster.leader import maintenance
+from dkronpy.cluster.leader.maintenance import SHARE, index_outputs
+from dkronpy.storage.history.contract import HistoryError
 from tests.support.memory_history import MemoryHistory
 
 
@@ -37,8 +37,8 @@ async def test_rests_between_steps(monkeypatch: pytest.MonkeyPatch, caplog: pyte
         if not history.results:
             raise asyncio.CancelledError
 
-    monkeypatch.setattr(upkeep.asyncio, "sleep", sleep)
-    monkeypatch.setattr(upkeep.time, "monotonic", lambda: history.now)
+    monkeypatch.setattr(maintenance.asyncio, "sleep", sleep)
+    monkeypatch.setattr(maintenance.time, "monotonic", lambda: history.now)
     leads = iter((False, *[True] * 5))
     with pytest.raises(asyncio.CancelledError):
         await index_outputs(history, lambda: next(leads))

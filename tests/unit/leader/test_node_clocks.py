@@ -8,12 +8,12 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from dkronpy.leader.sessions import INTERVAL_IF_WRONG, NodeClocks
-from dkronpy.model.execution import State
-from dkronpy.model.member import Member
-from dkronpy.model.order import Ended, ExecutionStatus, Inventory, LeaseRequest, Started
-from dkronpy.model.units import SECOND
-from dkronpy.rpc.channel import Offset
+from dkronpy.cluster.leader.sessions import INTERVAL_IF_WRONG, NodeClocks
+from dkronpy.cluster.rpc.channel import Offset
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Inventory, LeaseRequest, Started
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.units import SECOND
 from tests.support.virtual_time import on_virtual_clocks
 
 KEY = ("job", 1, 1, "n1")
@@ -40,7 +40,7 @@ async def test_a_wrong_clock_is_compared_again_soon() -> None:
         return Offset(ahead[asked[-1]], 0)
 
     clocks, nodes = NodeClocks(), [Member(name, name, 1, {}) for name in ahead]
-    with patch("dkronpy.leader.sessions.measure", measure):
+    with patch("dkronpy.cluster.leader.sessions.measure", measure):
         comparing = asyncio.create_task(clocks.run(Mock(), "s1", tuple, lambda: nodes))
         await asyncio.sleep(20)
         assert clocks.offsets == {"n1": 60, "n2": 0}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-from dkronpy.leader.notifier import Notifier
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Outage, Problem
-from dkronpy.planning.oncall.outbox import Delivery
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.notifier import Notifier
+from dkronpy.features.alerts.state.outbox import Delivery
 
 
 async def test_a_team_only_waits_for_its_own_messages() -> None:

@@ -14,23 +14,18 @@ import msgspec
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.secrets import Sealing
-from dkronpy.config import Settings
-from dkronpy.election.claims import Deposed, claim
-from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.failure_log import FailureLog
-from dkronpy.leader.leader import CHECK, Leader
-from dkronpy.leader.resources import Resources
-from dkronpy.leader.term import take_over
-from dkronpy.metrics import Metrics
-from dkronpy.model.execution import State
-from dkronpy.model.job import Catchup, CatchupPolicy, Job
-from dkronpy.model.member import Member
-from dkronpy.model.order import (
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.election.claims import Deposed, claim
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.failure_log import FailureLog
+from dkronpy.cluster.leader.leader import CHECK, Leader
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.term import take_over
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.rpc.channel import MAX_FRAME
+from dkronpy.core.model.job import Catchup, CatchupPolicy, Job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.order import (
     Attach,
     Ended,
     Inventory,
@@ -42,10 +37,15 @@ from dkronpy.model.order import (
     ResultsStored,
     ToNode,
 )
-from dkronpy.model.records import Epoch, TriggerRecord
-from dkronpy.planning.step import Dispatch
-from dkronpy.rpc.channel import MAX_FRAME
-from dkronpy.store.contract import Guard, Operation
+from dkronpy.core.model.records import Epoch, TriggerRecord
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.planner.step import Dispatch
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.store.contract import Guard, Operation
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryData, MemoryStore
 from tests.support.virtual_time import on_virtual_clocks

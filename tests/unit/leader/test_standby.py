@@ -8,15 +8,15 @@ from types import SimpleNamespace
 from msgspec.structs import replace
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.standby import pairing_of
-from dkronpy.catalog.standby_kinds import PAIRING
-from dkronpy.leader.standby import StandbyHolder
-from dkronpy.model.records import Epoch
-from dkronpy.model.standby import Pairing
-from dkronpy.planning.standby import FromOther
-from dkronpy.store.contract import Put
+from dkronpy.core.model.records import Epoch
+from dkronpy.features.standby.hold import FromOther
+from dkronpy.features.standby.holder import StandbyHolder
+from dkronpy.features.standby.kinds import PAIRING
+from dkronpy.features.standby.model import Pairing
+from dkronpy.features.standby.store import pairing_of
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Put
 from tests.support.memory_store import MemoryStore
 
 KEYS = Keys("dkron", FEATURE_KINDS)

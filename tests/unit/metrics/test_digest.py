@@ -10,7 +10,7 @@ from fastdigest import TDigest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.metrics.job_metrics import CENTROIDS, QUANTILES, fold, quantiles_among, quantiles_of
+from dkronpy.cluster.metrics.job_metrics import CENTROIDS, QUANTILES, fold, quantiles_among, quantiles_of
 
 WANTED = (*QUANTILES, 0.25, 0.75)
 SPREADS = {

@@ -18,33 +18,33 @@ from aiohttp.test_utils import make_mocked_request
 from prometheus_client.parser import text_string_to_metric_families
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.api.monitoring import MetricsRoutes
-from dkronpy.catalog.alert_kinds import ALARMS, SILENCES
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.dsari.metrics import JobDirectoryGauges
-from dkronpy.dsari.model import SourceReport
-from dkronpy.exporter import Exporter
-from dkronpy.history.contract import HistoryError
-from dkronpy.metrics import LeaderView, Metrics
-from dkronpy.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges
-from dkronpy.metrics.job_metrics import JobRow, JobText, RunningRow, fold
-from dkronpy.metrics.troubles import AlertGauges
-from dkronpy.model.checks import CheckStatus
-from dkronpy.model.execution import Execution, State, Usage
-from dkronpy.model.figures import Figures, JobFigures, RunMark
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm
-from dkronpy.model.order import Ended
-from dkronpy.model.outage import Flapping, Outage, Problem
-from dkronpy.model.records import Cursor, Drain, Pause
-from dkronpy.model.silence import Silence
-from dkronpy.planning.board import Board, Snapshot
-from dkronpy.planning.step import Step
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.gauges import StoreGauges
-from dkronpy.store.contract import Event
+from dkronpy.api.cluster.monitoring import MetricsRoutes
+from dkronpy.cluster.metrics import LeaderView, Metrics
+from dkronpy.cluster.metrics.exporter import Exporter
+from dkronpy.cluster.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges
+from dkronpy.cluster.metrics.job_metrics import JobRow, JobText, RunningRow, fold
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.gauges import StoreGauges
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.outage import Flapping, Outage, Problem
+from dkronpy.core.model.records import Cursor, Drain, Pause
+from dkronpy.core.model.runs.execution import Execution, State, Usage
+from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.core.options.checks import CheckStatus
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.step import Step
+from dkronpy.features.alerts.kinds import ALARMS, SILENCES
+from dkronpy.features.alerts.metrics import AlertGauges
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.dsari.metrics import JobDirectoryGauges
+from dkronpy.features.dsari.model import SourceReport
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.store.contract import Event
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 from tests.unit.replication.standings import member

@@ -10,8 +10,8 @@ from contextlib import closing
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
-from dkronpy.metrics.statsd import DATAGRAM, Statsd
-from dkronpy.model.execution import Execution, State
+from dkronpy.cluster.metrics.statsd import DATAGRAM, Statsd
+from dkronpy.core.model.runs.execution import Execution, State
 
 RUN = Execution(
     "my-job", 10**9, 1, "n1", State.SUCCESS, fire=10**9, started=1_002_000_000, finished=3_500_000_000, exit_code=0

@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.metrics import troubles
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.member import Member
-from dkronpy.model.outage import Flapping, Notify, Outage, Problem, Urgency
-from dkronpy.model.silence import Silence
-from dkronpy.model.units import HOUR, MINUTE
-from dkronpy.store.contract import Event
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.outage import Flapping, Notify, Outage, Problem, Urgency
+from dkronpy.core.values.units import HOUR, MINUTE
+from dkronpy.features.alerts import metrics
+from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Event
 from tests.support.memory_store import MemoryStore
 
 NOW = 1_700_000_000_000_000_000
@@ -45,7 +45,7 @@ class Cluster:
     def gauge(self, name: str) -> dict[str, float]:
         """Return the values of a gauge by its labels."""
         nodes = [Member(node, "", 1, {}) for node in ("n1", "n2")]
-        (gauge,) = (one for one in troubles.trouble_gauges(self.mirror, nodes, NOW) if one.name == f"dkron_{name}")
+        (gauge,) = (one for one in metrics.trouble_gauges(self.mirror, nodes, NOW) if one.name == f"dkron_{name}")
         return {" ".join(sample.labels.values()): sample.value for sample in gauge.samples}
 
 
@@ -105,7 +105,7 @@ def test_only_silences_that_apply_now_to_all_channels_count(cluster: Cluster) ->
 
 
 def test_of_too_many_jobs_the_important_ones_are_exported(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(troubles, "MAX_JOBS", 2)
+    monkeypatch.setattr(metrics, "MAX_JOBS", 2)
     for name in ("a", "b", "c"):
         cluster.fails(name)
     cluster.fails("z", Notify(level=Urgency.URGENT))

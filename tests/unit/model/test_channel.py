@@ -8,11 +8,17 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.channel import Channel, record_in
-from dkronpy.model.channel_kinds import KINDS
-from dkronpy.model.channel_secrets import join_secrets, omitted, split_secrets, with_secrets, without_secrets
-from dkronpy.model.fields import SpecError, validated
-from dkronpy.notify.kinds import Courier, courier_of
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.features.alerts.messages.transports import Courier, courier_of
+from dkronpy.features.alerts.model.channel import Channel, record_in
+from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel_secrets import (
+    join_secrets,
+    omitted,
+    split_secrets,
+    with_secrets,
+    without_secrets,
+)
 
 MAIL = {"to": ["ops@example.com"], "host": "smtp.example.com", "password": "T0KEN"}
 HOOK = {"url": "https://u:T0KEN@hooks.example.com:8443/T0KEN?a=T0KEN", "headers": {"Authorization": "T0KEN"}}

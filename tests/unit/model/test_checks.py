@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.checks import MAX_FIGURES, CheckStatus, Figure, check_status, figures, worst
+from dkronpy.core.options.checks import MAX_FIGURES, CheckStatus, Figure, check_status, figures, worst
 
 SEVERAL_LINES = b"""\
 OK | 'used space'=0.75%;80:;@90 load1=0.10;5;10;0 'it''s'=1c

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from dkronpy.model.common_cause import EXAMINED, common_cause
+from dkronpy.core.model.runs.common_cause import EXAMINED, common_cause
 
 REFUSED = "ssh: connect to host db9 port 22: Connection refused\n"
 HINT = "\n\tIs the server running on that host and accepting TCP/IP connections?\n"

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.model.differences import MAX_VALUES, Concealed, Difference, differences
+from dkronpy.core.values.differences import MAX_VALUES, Concealed, Difference, differences
 
 
 def test_concealed_values_are_compared_but_not_shown() -> None:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.units import format_duration, parse_duration, parse_period, parse_with_unit, show_span
+from dkronpy.core.values.units import format_duration, parse_duration, parse_period, parse_with_unit, show_span
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.files.documents import parse_one
-from dkronpy.model.environment import as_env, environment_text, parse_environment
+from dkronpy.core.values.environment import as_env, environment_text, parse_environment
+from dkronpy.util.files.documents import parse_one
 
 
 @pytest.mark.parametrize(

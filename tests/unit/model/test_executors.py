@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model import executors
-from dkronpy.model.executors import check, parse
-from dkronpy.model.http import HttpConfig
-from dkronpy.model.options import ConfigError
-from dkronpy.model.shell import ShellConfig
+from dkronpy.core.options import executors
+from dkronpy.core.options.executors import check, parse
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.shell import ShellConfig
 
 
 @pytest.fixture(autouse=True)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.execution import Execution, Obstacle, Reason, State
-from dkronpy.model.explanation import why
-from dkronpy.planning.missing_nodes import Blocker
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+from dkronpy.core.model.runs.explanation import why
+from dkronpy.core.planner.missing_nodes import Blocker
 
 NO_OVERLAP = "was still running, and the job does not allow overlap"
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.go_pattern import PatternError, found
+from dkronpy.core.values.go_pattern import PatternError, found
 
 GO: list[tuple[str, str, bool | None]] = [
     ("", "", True),

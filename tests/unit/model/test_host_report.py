@@ -7,8 +7,8 @@ from itertools import permutations
 import msgspec
 import pytest
 
-from dkronpy.model.external_runs import REPEATED, HostReport, Ping
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.runs.external_runs import REPEATED, HostReport, Ping
+from dkronpy.core.values.units import SECOND
 
 T = 1_795_000_000 * SECOND
 BEGIN = HostReport(7, T, "db1", started=T, command="backup")

@@ -9,12 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.requests import decode
-from dkronpy.cli.yaml_output import to_yaml
-from dkronpy.files.documents import parse_one
-from dkronpy.model.environment import environment_text
-from dkronpy.model.fields import SpecError, check_name
-from dkronpy.model.job import (
+from dkronpy.api.base.requests import decode
+from dkronpy.cli.base.yaml_output import to_yaml
+from dkronpy.core.model.job import (
     Catchup,
     CatchupPolicy,
     Concurrency,
@@ -25,8 +22,11 @@ from dkronpy.model.job import (
     RetryTarget,
     parse_job,
 )
-from dkronpy.model.requests import parse_counters
-from dkronpy.model.units import SECOND
+from dkronpy.core.model.requests import parse_counters
+from dkronpy.core.values.environment import environment_text
+from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.units import SECOND
+from dkronpy.util.files.documents import parse_one
 
 MINIMAL: dict[str, Any] = {
     "name": "a",

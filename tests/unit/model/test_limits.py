@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model import executors
-from dkronpy.model.access import BUILT_IN, EVERYTHING, READING, Access, Level, Role, env_refusals, refusals
-from dkronpy.model.job import Job, parse_job
-from dkronpy.model.options import Description
+from dkronpy.core.model.auth.roles import BUILT_IN, EVERYTHING, READING, Access, Level, Role, env_refusals, refusals
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description
 
 
 def made(name: str = "team-a-1", **fields: Any) -> Job:

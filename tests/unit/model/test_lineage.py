@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from dkronpy.model.dependency import LoopError, ancestors, generations
+from dkronpy.core.model.dependency import LoopError, ancestors, generations
 
 
 def test_ancestors_come_nearest_first_and_once() -> None:

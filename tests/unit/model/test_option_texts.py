@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from dkronpy.files.documents import parse_one
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.fields import SpecError
-from dkronpy.model.job import ScheduleEntry, parse_job
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.job import ScheduleEntry, parse_job
+from dkronpy.core.values.fields import SpecError
+from dkronpy.util.files.documents import parse_one
 
 
 def job(text: str, executor: str = "shell") -> Any:

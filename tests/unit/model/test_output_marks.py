@@ -7,7 +7,7 @@ from bisect import bisect_right
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.output_marks import MOST_MARKS, OutputMarks
+from dkronpy.core.model.runs.output_marks import MOST_MARKS, OutputMarks
 
 START = 1_800_000_000
 

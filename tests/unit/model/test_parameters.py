@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given as drawn
 from hypothesis import strategies as st
 
-from dkronpy.model.fields import SpecError
-from dkronpy.model.job import parse_job
-from dkronpy.model.parameter import Parameter, ParameterType, given, text_of, with_defaults
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.model.parameter import Parameter, ParameterType, given, text_of, with_defaults
+from dkronpy.core.values.fields import SpecError
 
 JOB = {"name": "a", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
 PARAMETERS = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.environment import as_env, environment_text, filled, parse_environment, secrets_in
+from dkronpy.core.values.environment import as_env, environment_text, filled, parse_environment, secrets_in
 
 
 @pytest.mark.parametrize(

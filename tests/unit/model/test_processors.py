@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.processors import Elasticsearch, Email, Files, Fluent, Log, Slack, Syslog, check, read
+from dkronpy.core.options.processors import Elasticsearch, Email, Files, Fluent, Log, Slack, Syslog, check, read
 
 
 @pytest.mark.parametrize(

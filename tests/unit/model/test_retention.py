@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.fields import SpecError, validated
-from dkronpy.model.retention import MOST_RUNS, NO_LIMIT, Kept, limits
+from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT, Kept, limits
+from dkronpy.core.values.fields import SpecError, validated
 
 FIELDS = ("count", "age", "size", "failed_count", "failed_age", "output")
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.shell import shell_syntax
+from dkronpy.core.options.shell import shell_syntax
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.units import format_size, parse_size
+from dkronpy.core.values.units import format_size, parse_size
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from itertools import permutations
 
 import pytest
 
-from dkronpy.model.takeover import RaftLog, Takeover
+from dkronpy.features.migration.model.takeover import RaftLog, Takeover
 
 
 def offered(logs: dict[str, RaftLog]) -> Takeover:

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given, seed
 from hypothesis import strategies as st
 
-from dkronpy.api.shapes import JOB_FIELDS
-from dkronpy.model.calendar import Calendar
-from dkronpy.model.job import Job, parse_job
-from dkronpy.model.unknown_fields import MAX_FOUND, unknown_fields
+from dkronpy.api.base.shapes import JOB_FIELDS
+from dkronpy.core.model.calendar import Calendar
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.model.unknown_fields import MAX_FOUND, unknown_fields
 
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=8),

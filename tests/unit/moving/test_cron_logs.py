@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.moving import Observation
-from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers import cron_logs
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.move import Observation
+from dkronpy.features.migration.sources.cron import logs
 from tests.support.cron_machine import CronMachine, at, subjects_of
 
 HOURLY = "0 * * * * root backup\n"
@@ -189,7 +189,7 @@ def test_only_the_end_of_a_large_log_is_read(machine: CronMachine) -> None:
 
 
 def test_lines_across_blocks_are_whole(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cron_logs, "_BLOCK", 71)
+    monkeypatch.setattr(logs, "_BLOCK", 71)
     (subject,) = machine.imported("* * * * * root backup\n")
     times = [f"11:{minute:02}:01" for minute in range(60)]
     machine.write("/var/log/messages", log(*(f"{time} backup" for time in times)))
@@ -227,7 +227,7 @@ def test_an_unreadable_log_names_the_group(machine: CronMachine, monkeypatch: py
     def denied(path: Path) -> None:
         raise PermissionError(13, "Permission denied", str(path))
 
-    monkeypatch.setattr(cron_logs, "_blocks", denied)
+    monkeypatch.setattr(logs, "_blocks", denied)
     machine.write("/var/log/syslog", log("12:00:01 backup"))
     (seen,) = machine.driver.observe(machine.imported(HOURLY))
     assert "var/log/syslog: add the agent's user to the file's group" in seen.problem

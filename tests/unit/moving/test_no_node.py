@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dkronpy.comparing.folding import admit
-from dkronpy.model.comparison import ComparisonRecord
-from dkronpy.model.moving import Observation
-from dkronpy.moving.observer import NO_NODE
+from dkronpy.features.migration.compare.folding import admit
+from dkronpy.features.migration.cutover.observer import NO_NODE
+from dkronpy.features.migration.model.comparison import ComparisonRecord
+from dkronpy.features.migration.model.move import Observation
 
 
 def test_it_is_forgotten_once_there_is_a_node() -> None:

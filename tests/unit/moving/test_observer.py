@@ -9,14 +9,22 @@ from typing import Any, cast
 
 import pytest
 
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.migration_kinds import MOVES
-from dkronpy.model.job import Job
-from dkronpy.model.member import Member
-from dkronpy.model.moving import Counterpart, Findings, Move, Observation, OldScheduler, Question, Switch
-from dkronpy.moving import observer
-from dkronpy.moving.observer import AFTERWARDS, CHANGING, NO_NODE, Observer, is_watched
-from dkronpy.store.contract import Put, Unavailable
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.features.migration.cutover import observer
+from dkronpy.features.migration.cutover.observer import AFTERWARDS, CHANGING, NO_NODE, Observer, is_watched
+from dkronpy.features.migration.kinds import MOVES
+from dkronpy.features.migration.model.move import (
+    Counterpart,
+    Findings,
+    Move,
+    Observation,
+    OldScheduler,
+    Question,
+    Switch,
+)
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put, Unavailable
 from tests.support.api_node import ApiNode, api_node
 from tests.support.waiting import eventually
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.importing.systemd import read_timers
-from dkronpy.model.job import parse_job
-from dkronpy.model.moving import Counterpart, OldRun, OldScheduler, Subject
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import SECOND
-from dkronpy.moving.schedulers.systemd import DRIVER, _cut, _shift
+from dkronpy.core.model.job import parse_job
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.model.move import Counterpart, OldRun, OldScheduler, Subject
+from dkronpy.features.migration.sources.systemd.driver import DRIVER, _cut, _shift
+from dkronpy.features.migration.sources.systemd.importer import read_timers
 
 MIDNIGHT = parse_rfc3339("2026-12-26T00:00:00Z")
 HOUR = 3600

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.net.hosts import join_host_port, split_host_port
+from dkronpy.util.net.hosts import join_host_port, split_host_port
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from yarl import URL
 
-from dkronpy.net.proxies import BadProxy, proxy_for
+from dkronpy.util.net.proxies import BadProxy, proxy_for
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.store_id import TAG, StoreId
-from dkronpy.node.cluster_fence import ClusterFence
+from dkronpy.cluster.node.cluster_fence import ClusterFence
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.store_id import TAG, StoreId
 
 OWN, RECOVERED, OTHER = StoreId("own"), StoreId("own", 1), StoreId("other")
 

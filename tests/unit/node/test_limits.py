@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.model.limits import MAX_ANNOUNCED, Limits, parse_command
-from dkronpy.model.order import Inventory, Order
-from dkronpy.node.limits import refusal
+from dkronpy.cluster.node.limits import refusal
+from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED, Limits, parse_command
+from dkronpy.core.model.nodes.order import Inventory, Order
 
 OWN = pwd.getpwuid(os.geteuid())
 OTHER = next(entry for entry in pwd.getpwall() if entry.pw_uid != OWN.pw_uid)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.model.units import SECOND
-from dkronpy.node.recent_deaths import RecentDeaths
+from dkronpy.cluster.node.recent_deaths import RecentDeaths
+from dkronpy.core.values.units import SECOND
 
 
 def test_a_death_is_a_warning_for_ten_minutes_and_three_are_a_fault():

@@ -7,15 +7,15 @@ import random
 
 import pytest
 
-from dkronpy.model.checks import CheckStatus
-from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.job import Edit, Job
-from dkronpy.model.notification import Notification, Subject
-from dkronpy.model.outage import Flapping, Occasion, Outage, Problem, Trend
-from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
-from dkronpy.notify.mail import compose
-from dkronpy.notify.message import as_html
-from dkronpy.notify.writing import payload, write
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem, Trend
+from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
+from dkronpy.core.options.checks import CheckStatus
+from dkronpy.features.alerts.messages.facts import Facts, JobChange, JobFacts, Presence, Success
+from dkronpy.features.alerts.messages.mail import compose
+from dkronpy.features.alerts.messages.message import as_html
+from dkronpy.features.alerts.messages.writing import payload, write
+from dkronpy.features.alerts.model.notification import Notification, Subject
 from tests.conftest import seeds
 from tests.support.notifying import NOW
 

@@ -9,14 +9,14 @@ from html.parser import HTMLParser
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.model.execution import Execution, Origin, State
-from dkronpy.model.job import Edit, Job
-from dkronpy.notify.facts import Facts, JobChange, JobFacts
-from dkronpy.notify.http import quoted
-from dkronpy.notify.mail import compose
-from dkronpy.notify.message import MAX_LINES, Message, as_html, as_text, last_lines
-from dkronpy.notify.writing import write
-from dkronpy.plain_text import MAX_LINE, one_line, plain
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.runs.execution import Execution, Origin, State
+from dkronpy.features.alerts.messages.facts import Facts, JobChange, JobFacts
+from dkronpy.features.alerts.messages.http import quoted
+from dkronpy.features.alerts.messages.mail import compose
+from dkronpy.features.alerts.messages.message import MAX_LINES, Message, as_html, as_text, last_lines
+from dkronpy.features.alerts.messages.writing import write
+from dkronpy.util.plain_text import MAX_LINE, one_line, plain
 from tests.support.notifying import DUE, NOW, failed, notification
 
 HOSTILE = "a\r\nBcc: eve@evil.example\r\n\r\n<script>alert(1)</script>\x1b]0;t\x07\x1b[2J\u202e{{text}}\ud800\x00"

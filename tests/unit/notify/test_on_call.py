@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.model.outage import Flapping, Occasion, Problem, Trend
-from dkronpy.model.silence import Silence
-from dkronpy.notify.writing import payload, write
-from dkronpy.store.contract import Unavailable
+from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
+from dkronpy.core.model.outage import Flapping, Occasion, Problem, Trend
+from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.features.alerts.messages.writing import payload, write
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.store.contract import Unavailable
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
 
 FLAPS = Flapping(NOW - 6 * DAY, outages=11, failures=12, runs=48, longest=2)

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.checks import CheckStatus
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.notification import Subject
-from dkronpy.model.outage import Occasion, Problem
-from dkronpy.notify.details import NOTHING_TO_DO
-from dkronpy.notify.writing import payload, write
+from dkronpy.core.model.outage import Occasion, Problem
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.options.checks import CheckStatus
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
+from dkronpy.features.alerts.messages.writing import payload, write
+from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.support.notifying import DAY, DUE, MINUTE, NOW, URL, World, failed, notification
 
 NEVER_STARTED = {"started": None, "exit_code": None}

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.notify.markup import without_mentions
-from dkronpy.notify.message import Link, Message, Section, Tone, as_text
-from dkronpy.notify.shortening import SHORTENED, clipped, fitted, length
+from dkronpy.features.alerts.messages.markup import without_mentions
+from dkronpy.features.alerts.messages.message import Link, Message, Section, Tone, as_text
+from dkronpy.features.alerts.messages.shortening import SHORTENED, clipped, fitted, length
 
 LINK = Link("Details", "https://cron.example.com/ui/#/jobs/backup")
 OUTPUT = "\n".join(f"line {number} {'x' * 200} end {number}" for number in range(20))

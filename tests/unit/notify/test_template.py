@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.notify.kinds.webhook import TemplateError, content_type, render
+from dkronpy.features.alerts.messages.transports.webhook import TemplateError, content_type, render
 
 JSON, FORM = "application/json", "application/x-www-form-urlencoded"
 

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.model.execution import Reason, State
-from dkronpy.model.notification import Alarm, Subject
-from dkronpy.model.outage import Flapping, Occasion, Problem
-from dkronpy.model.records import Drain
-from dkronpy.notify.faults import Unrepaired, end_text
-from dkronpy.notify.message import Tone, as_text
+from dkronpy.core.model.outage import Flapping, Occasion, Problem
+from dkronpy.core.model.records import Drain
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS
+from dkronpy.features.alerts.messages.faults import Unrepaired, end_text
+from dkronpy.features.alerts.messages.message import Tone, as_text
+from dkronpy.features.alerts.model.notification import Alarm, Subject
+from dkronpy.storage.catalog.mirror import Versioned
 from tests.conftest import seeds
 from tests.support.host import health_checks
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification

@@ -5,11 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.history.contract import HistoryError
-from dkronpy.model.execution import Obstacle, Origin, Reason, State, Trigger
-from dkronpy.model.notification import Subject
-from dkronpy.model.outage import Problem
-from dkronpy.store.contract import Unavailable
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.model.runs.execution import Obstacle, Origin, Reason, State, Trigger
+from dkronpy.features.alerts.model.notification import Subject
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.store.contract import Unavailable
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, URL, World, failed
 
 

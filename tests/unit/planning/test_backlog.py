@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import Cursor, Sweep
-from dkronpy.model.units import SECOND
-from dkronpy.planning.backlog import MAX_WALK, SINGLE, Span, decide, edit_in_force, is_decided
-from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.fires import compiled, last_fire
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.planner.timing.backlog import MAX_WALK, SINGLE, Span, decide, edit_in_force, is_decided
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import compiled, last_fire
+from dkronpy.core.values.units import SECOND
 
 OLD = Edit(5 * SECOND, "old", Job("a", 5 * SECOND, schedule="@every 10s"))
 NEW = Edit(20 * SECOND, "new", Job("a", 20 * SECOND, schedule="@every 7s"))

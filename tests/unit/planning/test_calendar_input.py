@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 import msgspec
 import pytest
 
-from dkronpy.model.calendar import Calendar
-from dkronpy.planning.calendars import MAX_TEXT, coverage, prepared
-from dkronpy.planning.exclusions import calendar_spans
-from dkronpy.schedule import ScheduleError
+from dkronpy.core.model.calendar import Calendar
+from dkronpy.core.planner.timing.calendars import MAX_TEXT, coverage, prepared
+from dkronpy.core.planner.timing.exclusions import calendar_spans
+from dkronpy.core.schedule import ScheduleError
 
 NOW = int(datetime(2026, 12, 20, tzinfo=UTC).timestamp()) * 1_000_000_000
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.execution import ParentRun
-from dkronpy.planning.dependents import MAX_MET, join
+from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.planner.dependents import MAX_MET, join
 
 AB = Dependency((Parent("a"), Parent("b")), window=10)
 

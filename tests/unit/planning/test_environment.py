@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.execution import Execution, Origin, State, Trigger
-from dkronpy.model.job import Hash, Job, JobState
-from dkronpy.model.order import Ended
-from dkronpy.planning.counters import counted, uncounted
-from dkronpy.planning.results import MAX_RETURNED, finished
-from dkronpy.planning.run import Run
-from dkronpy.planning.targeting import automatic
+from dkronpy.core.model.job import Hash, Job, JobState
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.runs.execution import Execution, Origin, State, Trigger
+from dkronpy.core.planner.counters import counted, uncounted
+from dkronpy.core.planner.placement.targeting import automatic
+from dkronpy.core.planner.results import MAX_RETURNED, finished
+from dkronpy.core.planner.run import Run
 
 SECOND = 1_000_000_000
 

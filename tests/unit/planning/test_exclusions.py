@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dkronpy.model.calendar import Blackout, Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning.exclusions import Excluded, Exclusions
-from dkronpy.planning.fires import compiled
+from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.timing.exclusions import Excluded, Exclusions
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.values.units import SECOND
 
 HOUR = 3600 * SECOND
 ALWAYS = Calendar(blackouts=(Blackout(start=0, end=2**63 - 1),))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.units import SECOND
-from dkronpy.planning.fires import first_after
-from dkronpy.schedule import parse
+from dkronpy.core.planner.timing.fires import first_after
+from dkronpy.core.schedule import parse
+from dkronpy.core.values.units import SECOND
 
 NOON = 1_800_014_400 * SECOND
 

@@ -6,14 +6,14 @@ import random
 
 import msgspec
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.order import Ended
-from dkronpy.model.records import Cursor
-from dkronpy.model.units import SECOND
-from dkronpy.planning.adoption import RESULT_KEPT
-from dkronpy.planning.board import Board, Snapshot
-from dkronpy.planning.plan import plan
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.adoption import RESULT_KEPT
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.values.units import SECOND
 
 NOW = 1_800_000_000_000_000_000
 JOB = Job("job", 1, schedule="@manually", executor="shell")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.records import Cursor
-from dkronpy.model.units import DAY
-from dkronpy.planning.board import Board, Snapshot
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.values.units import DAY
 
 NOW = 1_800_000_000_000_000_000
 

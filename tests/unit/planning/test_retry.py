@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.job import Job, Retry, RetryTarget
-from dkronpy.model.member import Member
-from dkronpy.planning.results import retry
+from dkronpy.core.model.job import Job, Retry, RetryTarget
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.results import retry
 
 
 def test_a_refused_run_is_not_retried_on_the_same_node() -> None:

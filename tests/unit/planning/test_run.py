@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.planning.run import Run
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.run import Run
 
 
 @pytest.mark.parametrize(

@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys
-from dkronpy.leader.commit import operations_of
-from dkronpy.model.job import Early, JobState
-from dkronpy.model.units import SECOND
-from dkronpy.planning.exclusions import pack
-from dkronpy.planning.step import Step
-from dkronpy.store.contract import MAX_BYTES, Put
+from dkronpy.cluster.leader.commit import operations_of
+from dkronpy.core.model.job import Early, JobState
+from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.timing.exclusions import pack
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.store.contract import MAX_BYTES, Put
 
 
 def test_states_that_remember_many_early_fires_fill_a_step_sooner() -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.job import Job
-from dkronpy.model.units import SECOND
-from dkronpy.planning.plan import plan
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.plan import plan
+from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
 DUE = 150

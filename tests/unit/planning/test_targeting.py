@@ -4,9 +4,9 @@ import random
 
 import pytest
 
-from dkronpy.model.job import Job
-from dkronpy.model.member import EXECUTORS, Member, MemberStatus, split_count
-from dkronpy.planning.targeting import Candidates, MatchingNodes, matching
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus, split_count
+from dkronpy.core.planner.placement.targeting import Candidates, MatchingNodes, matching
 
 A = Member("a", "", 0, {"role": "web", "dc": "eu"})
 B = Member("b", "", 0, {"role": "web", "dc": "us"})

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.figures import Figures
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.outage import Event, Notify
-from dkronpy.model.units import SECOND
-from dkronpy.planning.counters import counted, uncounted, usual_duration
-from dkronpy.planning.outages import oddity
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.outage import Event, Notify
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import Figures
+from dkronpy.core.planner.counters import counted, uncounted, usual_duration
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.routing.outages import oddity
 
 
 def ran(seconds: int, state: State = State.SUCCESS) -> Execution:

@@ -10,19 +10,19 @@ from typing import Any, TypeVar
 
 import pytest
 
-from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.job import Job, parse_job
-from dkronpy.model.member import Member
-from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import MINUTE, SECOND
-from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.fires import compiled
-from dkronpy.planning.minutes import bursts
-from dkronpy.planning.whatif import courses
-from dkronpy.planning.whatif.absences import Absence, Fleet
-from dkronpy.planning.whatif.courses import Effect, Example
-from dkronpy.planning.whatif.prospect import BusyMinute, Prospect, Scenario
-from dkronpy.planning.work import Work
+from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.planner.timing.minutes import bursts
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.features.whatif.forecast import courses
+from dkronpy.features.whatif.forecast.absences import Absence, Fleet
+from dkronpy.features.whatif.forecast.courses import Effect, Example
+from dkronpy.features.whatif.forecast.prospect import BusyMinute, Prospect, Scenario
+from dkronpy.util.work import Work
 
 HOUR, DAY = 60 * MINUTE, 1440 * MINUTE
 START = parse_rfc3339("2027-03-22T00:00:00Z")

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from dkronpy.cli.commands import build_parser
-from dkronpy.record.command_line import OPTIONS, parse
+from dkronpy.cli.record.command_line import OPTIONS, parse
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_argparse_knows_the_same_options() -> None:
 
 def test_loads_only_what_is_quick_to_load() -> None:
     program = (
-        "import sys, os; before = set(sys.modules); import dkronpy.__main__, dkronpy.record.recorder;"
+        "import sys, os; before = set(sys.modules); import dkronpy.__main__, dkronpy.cli.record.recorder;"
         "print(*sorted(name for name in set(sys.modules) - before if not name.startswith('dkronpy')))"
     )
     done = subprocess.run([sys.executable, "-S", "-c", program], capture_output=True, text=True, check=True)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.replication.files import Stage
-from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication.files import Stage
+from dkronpy.cluster.replication.rules import EtcdState, Standing
 
 WORKS = EtcdState("3.4.23", quorum=True)
 LEADS = EtcdState("3.4.23", quorum=True, leads=True)

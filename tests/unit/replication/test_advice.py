@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.replication import advice, rules
-from dkronpy.replication.advice import OTHER_KEY, ClusterView
-from dkronpy.replication.gauges import StoreGauges
-from dkronpy.replication.rules import Progress
+from dkronpy.cluster.replication import advice, rules
+from dkronpy.cluster.replication.advice import OTHER_KEY, ClusterView
+from dkronpy.cluster.replication.gauges import StoreGauges
+from dkronpy.cluster.replication.rules import Progress
 from tests.unit.replication.standings import alone, member, new
 
 SICK = member("s3", problem="history.db is damaged")

@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 import pytest
 from cryptography import x509
 
-from dkronpy.replication.etcd import certificates
-from dkronpy.replication.etcd.process import find_program
-from dkronpy.replication.files import KEPT, DataDirectory, Membership, ReplicationError, Stage
-from dkronpy.store.contract import Unavailable
-from dkronpy.store.embedded.file import open_file
+from dkronpy.cluster.replication.etcd import certificates
+from dkronpy.cluster.replication.etcd.process import find_program
+from dkronpy.cluster.replication.files import KEPT, DataDirectory, Membership, ReplicationError, Stage
+from dkronpy.storage.store.contract import Unavailable
+from dkronpy.storage.store.embedded.file import open_file
 
 MEMBER = Membership(Stage.MEMBER, "c", 2, "e", seat=7, settled=True, addresses={"s2": "host:1"})
 

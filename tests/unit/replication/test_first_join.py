@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.config import Settings
-from dkronpy.replication import joining
-from dkronpy.replication.advice import ClusterView
-from dkronpy.replication.files import Stage
-from dkronpy.replication.rules import Standing
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication import joining
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Stage
+from dkronpy.cluster.replication.rules import Standing
 
 
 @pytest.mark.parametrize(

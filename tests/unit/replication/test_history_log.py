@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.replication.history.log import KEPT, LogPlace, needless
+from dkronpy.cluster.replication.history.log import KEPT, LogPlace, needless
 
 
 def place(number: int) -> LogPlace:

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.replication import member
-from dkronpy.replication.files import Membership, ReplicationError, Stage
-from dkronpy.replication.rules import Standing
+from dkronpy.cluster.replication import member
+from dkronpy.cluster.replication.files import Membership, ReplicationError, Stage
+from dkronpy.cluster.replication.rules import Standing
 
 
 def joining(complaint: str) -> member.Seatholder:

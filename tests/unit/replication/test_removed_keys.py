@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from dkronpy.replication.etcd.certificates import MemberCertificates, fingerprint
+from dkronpy.cluster.replication.etcd.certificates import MemberCertificates, fingerprint
 
 OLD, NEW = b"old", b"new"
 

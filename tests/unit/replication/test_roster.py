@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.replication import roster
-from dkronpy.replication.files import Membership, Seat, Stage
-from dkronpy.store.contract import OutcomeUnknown, Unavailable
+from dkronpy.cluster.replication import roster
+from dkronpy.cluster.replication.files import Membership, Seat, Stage
+from dkronpy.storage.store.contract import OutcomeUnknown, Unavailable
 
 
 class ElectingEtcd:

@@ -7,9 +7,9 @@ import re
 
 import pytest
 
-from dkronpy.replication import rules
-from dkronpy.replication.files import Membership, Seat, Stage
-from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication import rules
+from dkronpy.cluster.replication.files import Membership, Seat, Stage
+from dkronpy.cluster.replication.rules import EtcdState, Standing
 from tests.unit.replication.standings import LEADS, alone, member, new, views
 
 MB = 1 << 20

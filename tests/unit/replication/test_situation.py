@@ -8,16 +8,16 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.config import Settings
-from dkronpy.gossip.codec.messages import Address
-from dkronpy.model.job import Job
-from dkronpy.replication import other_keys
-from dkronpy.replication.advice import OTHER_KEY
-from dkronpy.replication.files import Membership, Stage
-from dkronpy.replication.situation import Situation
-from dkronpy.store.contract import Event
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.replication import other_keys
+from dkronpy.cluster.replication.advice import OTHER_KEY
+from dkronpy.cluster.replication.files import Membership, Stage
+from dkronpy.cluster.replication.situation import Situation
+from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Event
 from tests.unit.replication.standings import WORKS, member
 
 

@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.job import Job
-from dkronpy.replication.files import Membership, Stage
-from dkronpy.replication.store import MovableStore, first_revision, write_all
-from dkronpy.store.contract import Compacted, Conflict, Delete, Guard, Put, Unavailable
-from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.cluster.replication.files import Membership, Stage
+from dkronpy.cluster.replication.store import MovableStore, first_revision, write_all
+from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.store.contract import Compacted, Conflict, Delete, Guard, Put, Unavailable
+from dkronpy.storage.store.embedded.store import SqliteStore
 
 KEYS = Keys("dkron")
 GROWN = first_revision(Membership(Stage.MEMBER))

@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.config import Settings
-from dkronpy.replication.etcd.local import LocalEtcd
-from dkronpy.replication.etcd.process import find_program, keep_program
-from dkronpy.replication.etcd.versions import RELEASES, oldest, why_unfit
-from dkronpy.replication.files import DataDirectory, Membership, ReplicationError, Seat, Stage
-from dkronpy.replication.rules import EtcdState, Standing
-from dkronpy.replication.upkeep import EtcdUpkeep
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication.etcd.local import LocalEtcd
+from dkronpy.cluster.replication.etcd.process import find_program, keep_program
+from dkronpy.cluster.replication.etcd.versions import RELEASES, oldest, why_unfit
+from dkronpy.cluster.replication.files import DataDirectory, Membership, ReplicationError, Seat, Stage
+from dkronpy.cluster.replication.rules import EtcdState, Standing
+from dkronpy.cluster.replication.upkeep import EtcdUpkeep
 
 # ---- The rules.
 

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.notify.http import NotSent
-from dkronpy.reports.processors.email import Provider
-from dkronpy.reports.processors.result import entry
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.reports.processors.email import Provider
+from dkronpy.features.reports.processors.result import entry
 
 
 @pytest.fixture

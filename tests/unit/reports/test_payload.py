@@ -9,9 +9,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.reports.receivers import render
-from dkronpy.reports.report import Report
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.features.reports.receivers import render
+from dkronpy.features.reports.report import Report
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 URL = "http://hooks.example/x"

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.reports.template import FIELDS, GoTime, parse
+from dkronpy.cluster.config.go_template import FIELDS, GoTime, parse
 
 AT = 1_562_632_200_104_500_000
 """2019-07-09 00:30:00.1045"""

@@ -17,8 +17,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.rpc.tls import RpcTlsFiles, Tls, check
-from dkronpy.tls.pem import BadCertificate
+from dkronpy.cluster.rpc.tls import RpcTlsFiles, Tls, check
+from dkronpy.util.tls.pem import BadCertificate
 from tests.support.certificates import HOUR, Authority
 
 DAY = 24 * HOUR

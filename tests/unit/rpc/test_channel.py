@@ -6,7 +6,7 @@ import asyncio
 
 import msgspec
 
-from dkronpy.rpc.channel import Channel, Secret
+from dkronpy.cluster.rpc.channel import Channel, Secret
 
 
 class Socket:

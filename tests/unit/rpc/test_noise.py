@@ -10,9 +10,9 @@ import msgspec
 import pytest
 from aiohttp import WSMessage, WSMsgType
 
-from dkronpy.model.order import ToLeader, ToNode
-from dkronpy.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Secret, answer
-from dkronpy.rpc.tls import PROTOCOL_NEWEST
+from dkronpy.cluster.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Secret, answer
+from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST
+from dkronpy.core.model.nodes.order import ToLeader, ToNode
 from tests.conftest import FULL
 
 FRAMES = 1_000_000 if FULL else 6_000

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.execution import State, Usage
-from dkronpy.model.order import Ended
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.runner.journal import (
     LONGEST_ERROR,
     ROOM_FOR_END,
@@ -30,8 +30,8 @@ from dkronpy.runner.journal import (
     Stopping,
     read,
 )
-from dkronpy.runner.process import MainProcess
 from dkronpy.runner.spool import spool_name
+from dkronpy.runner.system.process import MainProcess
 
 KEY = ("job", 1, 1, "node")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import resource
 
-from dkronpy.runner.measured import measured
+from dkronpy.runner.system.measured import measured
 
 
 def test_the_peak_memory_is_unknown_while_no_file_can_be_opened() -> None:

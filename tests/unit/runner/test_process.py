@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from dkronpy.runner import process
-from dkronpy.runner.process import MainProcess, Process, family, find, processes
+from dkronpy.runner.system import process
+from dkronpy.runner.system.process import MainProcess, Process, family, find, processes
 
 
 def made(pid: int, parent: int = 1, group: int = 0, session: int = 0, ticks: int = 5) -> Process:

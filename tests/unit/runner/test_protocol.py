@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.execution import State, Usage
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Order, Started
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Order, Started
+from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.runner.protocol import (
     LONGEST,
     Ack,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 
-from dkronpy.runner.process import Readers
+from dkronpy.runner.system.process import Readers
 
 
 async def test_the_newest_callback_learns_of_data_and_of_the_end():

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from dkronpy.model.execution import State
+from dkronpy.core.model.runs.execution import State
 from dkronpy.runner.journal import Accepted, Acked, Memory, Opened, Record, Spawned
 from dkronpy.runner.takeover import unacknowledged
 

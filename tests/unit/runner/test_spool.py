@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.output_marks import OutputMarks
+from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.spool import INLINE, Spool, SpoolOutput, read_output, segments, spool_name
 
 

@@ -10,10 +10,10 @@ from dateutil.rrule import rruleset, rrulestr
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.calendar_events import MAX_RECURRING, parse_events
-from dkronpy.schedule.ical_text import shortened
-from dkronpy.schedule.zones import zone
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.calendar_events import MAX_RECURRING, parse_events
+from dkronpy.core.schedule.ical_text import shortened
+from dkronpy.core.schedule.zones import zone
 from tests.unit.schedule.test_oracles import ZONES
 
 NS = 1_000_000_000

@@ -6,15 +6,15 @@ from datetime import datetime
 
 import pytest
 
-from dkronpy.model.calendar import Blackout
-from dkronpy.model.cluster_zone import KEPT, ClusterZone, ZonePeriod
-from dkronpy.model.job import Job
-from dkronpy.model.units import DAY, SECOND
-from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.oncall.silences import next_quiet
-from dkronpy.schedule import parse, upcoming
-from dkronpy.schedule.zone_names import is_same_clock, rule_of
-from dkronpy.schedule.zones import default_zone, share_zone
+from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.cluster_zone import KEPT, ClusterZone, ZonePeriod
+from dkronpy.core.model.job import Job
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.schedule import parse, upcoming
+from dkronpy.core.schedule.zone_names import is_same_clock, rule_of
+from dkronpy.core.schedule.zones import default_zone, share_zone
+from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.features.alerts.state.silences import next_quiet
 
 BERLIN, NEW_YORK, KIRITIMATI = "Europe/Berlin", "America/New_York", "Pacific/Kiritimati"
 

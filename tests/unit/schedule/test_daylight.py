@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from dkronpy.schedule import parse
+from dkronpy.core.schedule import parse
 
 NS = 1_000_000_000
 EVEN_HOURS = ["08 00:30-0500", *(f"08 {hour:02}:30-0400" for hour in range(4, 24, 2))]

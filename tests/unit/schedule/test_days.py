@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from dkronpy.schedule import parse
+from dkronpy.core.schedule import parse
 
 NS = 1_000_000_000
 

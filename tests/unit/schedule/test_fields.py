@@ -8,10 +8,10 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import ScheduleError, parse
-from dkronpy.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
-from dkronpy.schedule.hashing import resolve
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import ScheduleError, parse
+from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
+from dkronpy.core.schedule.hashing import resolve
 
 
 def values(text, field):

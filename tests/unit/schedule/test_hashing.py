@@ -11,10 +11,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import ScheduleError, parse, upcoming
-from dkronpy.schedule.cron import FIELDS, expand
-from dkronpy.schedule.hashing import crc, draw, earlier_weekday, resolve
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import ScheduleError, parse, upcoming
+from dkronpy.core.schedule.cron import FIELDS, expand
+from dkronpy.core.schedule.hashing import crc, draw, earlier_weekday, resolve
 
 NS: Final = 1_000_000_000
 AFTER: Final = 1_795_219_200 * NS

@@ -12,8 +12,8 @@ import tzdata
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.zone_names import host_zone, known_zone
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.zone_names import host_zone, known_zone
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"
 

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.fields import SpecError
-from dkronpy.model.times import parse_time
-from dkronpy.schedule.zones import with_offsets
+from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.times import parse_time
 
 
 def in_berlin(text: str) -> object:

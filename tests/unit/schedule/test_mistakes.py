@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash, Job, ScheduleEntry
-from dkronpy.schedule import parse
-from dkronpy.schedule.mistakes import _ZONES, schedule_mistakes
+from dkronpy.core.model.job import Hash, Job, ScheduleEntry
+from dkronpy.core.schedule import parse
+from dkronpy.core.schedule.mistakes import _ZONES, schedule_mistakes
 
 
 @pytest.mark.parametrize(

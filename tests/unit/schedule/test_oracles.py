@@ -11,8 +11,8 @@ from cronsim import CronSim
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from dkronpy.schedule import Schedule, ScheduleError, parse
-from dkronpy.schedule.zones import zone
+from dkronpy.core.schedule import Schedule, ScheduleError, parse
+from dkronpy.core.schedule.zones import zone
 from tests.unit.schedule.reference import Reference
 
 NS: Final = 1_000_000_000

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import ScheduleError, parse
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import ScheduleError, parse
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import Schedule, ScheduleError, parse, upcoming
-from dkronpy.schedule.description import describe
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
+from dkronpy.core.schedule.description import describe
 
 NS = 1_000_000_000
 

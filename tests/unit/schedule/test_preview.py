@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from dkronpy.schedule import Fire, Shift, describe_fire, parse, upcoming
+from dkronpy.core.schedule import Fire, Shift, describe_fire, parse, upcoming
 
 NS = 1_000_000_000
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.job import Hash
-from dkronpy.model.times import parse_rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
-from dkronpy.schedule import ScheduleError, parse, upcoming
-from dkronpy.schedule.rewriting import moved
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import ScheduleError, parse, upcoming
+from dkronpy.core.schedule.rewriting import moved
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 
 MONDAY = parse_rfc3339("2027-01-04T00:00:00Z")
 

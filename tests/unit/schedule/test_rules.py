@@ -14,10 +14,10 @@ from dateutil.rrule import rrulestr
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import Schedule, ScheduleError, parse, upcoming
-from dkronpy.schedule.hashing import crc
-from dkronpy.schedule.recurrence import Rule
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
+from dkronpy.core.schedule.hashing import crc
+from dkronpy.core.schedule.recurrence import Rule
 from tests.unit.schedule.test_oracles import RESTLESS, moments
 
 pytestmark = pytest.mark.timeout(600)  # dateutil is slow with many examples

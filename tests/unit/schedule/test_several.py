@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash, Job, ScheduleEntry
-from dkronpy.model.units import SECOND
-from dkronpy.planning.fires import compiled
-from dkronpy.schedule import ScheduleError, describe_fire, env_at, upcoming
-from dkronpy.schedule.description import describe
+from dkronpy.core.model.job import Hash, Job, ScheduleEntry
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.schedule import ScheduleError, describe_fire, env_at, upcoming
+from dkronpy.core.schedule.description import describe
+from dkronpy.core.values.units import SECOND
 
 NOW = 1_795_219_200 * SECOND
 """2026-11-21T00:00:00Z."""

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.planning.exclusions import calendar_spans
-from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.spans import holiday_days, parse_days
-from dkronpy.schedule.zones import zone
+from dkronpy.core.model.calendar import Blackout, Calendar
+from dkronpy.core.planner.timing.exclusions import calendar_spans
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.spans import holiday_days, parse_days
+from dkronpy.core.schedule.zones import zone
 from tests.unit.schedule.test_oracles import RESTLESS, ZONES
 
 NS = 1_000_000_000

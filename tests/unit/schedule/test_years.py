@@ -10,11 +10,11 @@ from dateutil.rrule import MONTHLY, YEARLY, rrule, weekday
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.model.job import Hash
-from dkronpy.schedule import parse
-from dkronpy.schedule.icalendar import parse_icalendar
-from dkronpy.schedule.years import DayParts, YearDays, year_days
-from dkronpy.schedule.zones import zone
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule import parse
+from dkronpy.core.schedule.icalendar import parse_icalendar
+from dkronpy.core.schedule.years import DayParts, YearDays, year_days
+from dkronpy.core.schedule.zones import zone
 from tests.conftest import FULL
 
 FIRST = 9972

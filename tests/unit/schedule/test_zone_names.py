@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.schedule import ScheduleError, parse
-from dkronpy.schedule.zone_names import _ABBREVIATIONS, advice, windows_zone
-from dkronpy.schedule.zones import zone
+from dkronpy.core.schedule import ScheduleError, parse
+from dkronpy.core.schedule.zone_names import _ABBREVIATIONS, advice, windows_zone
+from dkronpy.core.schedule.zones import zone
 
 YEAR = [int(datetime(2026, month, 1, tzinfo=UTC).timestamp()) for month in range(1, 13)]
 

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.schedule.zones import LAST_SECOND, Zone, zone
+from dkronpy.core.schedule.zones import LAST_SECOND, Zone, zone
 
 NAMES = sorted(name for name in available_timezones() if "/" in name)
 

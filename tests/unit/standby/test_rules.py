@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.standby import rules
 from dkronpy.features.standby.health import standby_faults
-from dkronpy.model.job import Job
-from dkronpy.model.member import Member
-from dkronpy.model.records import Cursor, Sweep
-from dkronpy.model.standby import Bulletin, Pairing, Promotion, Stance, gives_way, stood_down
-from dkronpy.model.units import SECOND
-from dkronpy.standby import rules
-from dkronpy.standby.rules import Copied, Setback, Silence
+from dkronpy.features.standby.model import Bulletin, Pairing, Promotion, Stance, gives_way, stood_down
+from dkronpy.features.standby.rules import Copied, Setback, Silence
 
 NOW = 1000 * SECOND
 MINUTE = 60 * SECOND

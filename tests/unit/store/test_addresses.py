@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.store.connections import connect_timeout
+from dkronpy.storage.store.connections import connect_timeout
 
 
 def test_a_single_address_gets_the_whole_time_limit() -> None:

@@ -7,8 +7,8 @@ import gc
 
 import pytest
 
-from dkronpy.store.connections import CommitTasks
-from dkronpy.store.contract import Conflict
+from dkronpy.storage.store.connections import CommitTasks
+from dkronpy.storage.store.contract import Conflict
 
 
 @pytest.fixture

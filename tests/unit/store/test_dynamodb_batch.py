@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError, ConnectTimeoutError, EndpointConnectionError
 
-from dkronpy.store.connections import Failure
-from dkronpy.store.contract import MAX_PARTS, Conflict, Delete, Guard, Operation, Put
-from dkronpy.store.dynamodb.batch import MAX_ITEMS, Batch, WaitingCommit, logged
-from dkronpy.store.dynamodb.client import failure
+from dkronpy.storage.store.connections import Failure
+from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, Operation, Put
+from dkronpy.storage.store.dynamodb.batch import MAX_ITEMS, Batch, WaitingCommit, logged
+from dkronpy.storage.store.dynamodb.client import failure
 
 NONE: dict[str, Any] = {"Code": "None"}
 

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from dkronpy.store.contract import StoreAccess
-from dkronpy.store.dynamodb.batch import HEAD, head_item
-from dkronpy.store.dynamodb.store import DynamoDbStore
+from dkronpy.storage.store.contract import StoreAccess
+from dkronpy.storage.store.dynamodb.batch import HEAD, head_item
+from dkronpy.storage.store.dynamodb.store import DynamoDbStore
 from tests.support.virtual_time import run
 
 
@@ -32,7 +32,7 @@ class SlowClient:
 
 
 def test_many_reads_neither_time_out_nor_hold_up_another(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.store.dynamodb.table.Client", SlowClient)
+    monkeypatch.setattr("dkronpy.storage.store.dynamodb.table.Client", SlowClient)
     keys = [f"run{number}" for number in range(100)]
 
     async def main() -> None:

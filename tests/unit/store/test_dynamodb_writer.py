@@ -7,10 +7,10 @@ import asyncio
 import pytest
 from botocore.exceptions import ClientError
 
-from dkronpy.store.contract import OutcomeUnknown, Put, Renewal, StoreAccess
-from dkronpy.store.dynamodb.batch import Attempt, WaitingCommit
-from dkronpy.store.dynamodb.client import Failed
-from dkronpy.store.dynamodb.writer import TransactionQueue
+from dkronpy.storage.store.contract import OutcomeUnknown, Put, Renewal, StoreAccess
+from dkronpy.storage.store.dynamodb.batch import Attempt, WaitingCommit
+from dkronpy.storage.store.dynamodb.client import Failed
+from dkronpy.storage.store.dynamodb.writer import TransactionQueue
 from tests.support.virtual_time import run
 
 

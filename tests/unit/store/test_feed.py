@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from dkronpy.store.contract import Compacted, Event, Unavailable
-from dkronpy.store.watches import MAX_BEHIND, RECENT_BYTES, ChangeFeed
+from dkronpy.storage.store.contract import Compacted, Event, Unavailable
+from dkronpy.storage.store.watches import MAX_BEHIND, RECENT_BYTES, ChangeFeed
 
 
 def commit(revision: int, count: int = 1, size: int = 0) -> tuple[Event, ...]:

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 import pytest
 
-from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreFull, Unavailable
-from dkronpy.store.monitored import CALM, MonitoredStore
+from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreFull, Unavailable
+from dkronpy.storage.store.monitored import CALM, MonitoredStore
 from tests.support.memory_store import MemoryStore
 from tests.support.virtual_time import run
 

@@ -8,8 +8,8 @@ from collections.abc import AsyncGenerator, Sequence
 
 import pytest
 
-from dkronpy.store.contract import Compacted, Event, Unavailable
-from dkronpy.store.watches import Commit, Watches
+from dkronpy.storage.store.contract import Compacted, Event, Unavailable
+from dkronpy.storage.store.watches import Commit, Watches
 
 
 class Log:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.tls.outgoing import TlsFiles, UnusableFile, renewed_context
+from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, renewed_context
 from tests.support.certificates import Authority, make_certificates
 from tests.support.processes import HOST
 

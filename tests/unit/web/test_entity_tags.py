@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.requests import names
+from dkronpy.api.base.requests import names
 
 
 @pytest.mark.parametrize(

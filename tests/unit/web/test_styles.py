@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from dkronpy import web
+from dkronpy.features import dashboard
 
-SHEETS = sorted(Path(web.__file__).with_name("static").glob("css/*.css"))
+SHEETS = sorted(Path(dashboard.__file__).with_name("static").glob("css/*.css"))
 
 
 def values(properties: str) -> set[tuple[str, str]]:

@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy import web
-from dkronpy.api.explain_words import Verdict
-from dkronpy.api.moves import Side
-from dkronpy.comparing.assessing import ComparisonStatus
-from dkronpy.model.document import written_fields
-from dkronpy.model.execution import Reason, State, Trigger
-from dkronpy.model.executors import BUILT_IN, EXTERNAL
-from dkronpy.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
-from dkronpy.model.moving import OldScheduler
+from dkronpy.api.runs.explain_words import Verdict
+from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
+from dkronpy.core.model.runs.execution import Reason, State, Trigger
+from dkronpy.core.options.executors import BUILT_IN, EXTERNAL
+from dkronpy.core.values.document import written_fields
+from dkronpy.features import dashboard
+from dkronpy.features.migration.api.moves import Side
+from dkronpy.features.migration.compare.assessing import ComparisonStatus
+from dkronpy.features.migration.model.move import OldScheduler
 
-STATIC = Path(web.__file__).with_name("static")
+STATIC = Path(dashboard.__file__).with_name("static")
 
 
 def keys(file: str, name: str) -> set[str]:

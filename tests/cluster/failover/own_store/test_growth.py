@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.conftest import FULL
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured

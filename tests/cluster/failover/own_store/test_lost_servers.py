@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.backup.file import Value, read
+from dkronpy.storage.backup.file import Value, read
 from tests.cluster.test_backup import dkron
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.processes import free_port

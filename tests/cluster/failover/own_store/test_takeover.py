@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.conftest import sample
 from tests.support import dkron_directory as dkron
 from tests.support.cluster import Cluster

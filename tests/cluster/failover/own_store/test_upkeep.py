@@ -14,7 +14,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from dkronpy.model.times import rfc3339
+from dkronpy.core.values.times import rfc3339
 from tests.cluster.failover.test_rotation import done
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.network import Network

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.replication.history import follower, history, log, transfer, writer
+from dkronpy.cluster.replication.history import follower, history, log, transfer, writer
 from tests.support.machine import MEMORY
 from tests.support.replicas import Replicas
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import pytest
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.replication.history import log, transfer
+from dkronpy.cluster.replication.history import log, transfer
+from dkronpy.storage.history.contract import HistoryError, Query
 from tests.integration.history.conftest import T0, piece, ran, sqlite
 from tests.support.replicas import ERA, comes_true
 

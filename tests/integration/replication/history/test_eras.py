@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.history.contract import HistoryError, Query
-from dkronpy.replication.history import log
-from dkronpy.store.contract import MAX_BYTES, Put
+from dkronpy.cluster.replication.history import log
+from dkronpy.storage.history.contract import HistoryError, Query
+from dkronpy.storage.store.contract import MAX_BYTES, Put
 from tests.integration.history.conftest import T0, piece, ran, sqlite
 from tests.support.memory_store import Fault, MemoryData
 from tests.support.replicas import ERA, comes_true
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from dkronpy.store.contract import Entry
+    from dkronpy.storage.store.contract import Entry
     from tests.support.replicas import Replica, Replicas
 
 

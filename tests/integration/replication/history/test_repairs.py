@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.history.contract import AuditQuery, HistoryDamaged, HistoryError, Query
+from dkronpy.storage.history.contract import AuditQuery, HistoryDamaged, HistoryError, Query
 from tests.integration.history.conftest import T0, ran, sqlite
 from tests.integration.replication.history.test_copies import fill
 from tests.integration.replication.history.test_eras import jobs

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.history.contract import AuditQuery, HistoryError, HistoryFull, HistoryRejected, Query, Retention
-from dkronpy.history.sql.indexed_tables import STEP
-from dkronpy.leader.upkeep import index_outputs
-from dkronpy.model.activity import AuditEntry
-from dkronpy.model.execution import State
-from dkronpy.model.figures import Figures, JobFigures
-from dkronpy.replication.history import follower, log, writer
-from dkronpy.store.contract import MAX_BYTES, Put
+from dkronpy.cluster.leader.maintenance import index_outputs
+from dkronpy.cluster.replication.history import follower, log, writer
+from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.model.runs.figures import Figures, JobFigures
+from dkronpy.storage.history.contract import AuditQuery, HistoryError, HistoryFull, HistoryRejected, Query, Retention
+from dkronpy.storage.history.sql.indexed_tables import STEP
+from dkronpy.storage.store.contract import MAX_BYTES, Put
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 from tests.support.memory_store import Fault
 from tests.support.replicas import comes_true
@@ -25,7 +25,7 @@ from tests.support.replicas import comes_true
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from dkronpy.store.contract import Guard, Operation
+    from dkronpy.storage.store.contract import Guard, Operation
     from tests.support.replicas import Replica, Replicas
 
 

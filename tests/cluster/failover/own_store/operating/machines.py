@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from dkronpy.replication.files import DataDirectory, Stage
+from dkronpy.cluster.replication.files import DataDirectory, Stage
 from tests.support.cluster import ClusterNode
 from tests.support.processes import etcds, free_port
 

@@ -1,0 +1,1 @@
+"""Authentication, and the routes of roles, tokens, sessions and signed links."""

@@ -1,0 +1,338 @@
+"""The routes of roles, tokens, sessions and people."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.auth.callers import Callers
+from dkronpy.api.auth.link_owners import LinkOwners
+from dkronpy.api.auth.links import LinkShape, link_shape
+from dkronpy.api.auth.oidc.people import Person
+from dkronpy.api.base.access import EVERYBODY, by, caller, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.shapes import Timestamp, time_or_null
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.credentials import LinkOwner, TokenRecord, Via, WebSession
+from dkronpy.core.model.auth.roles import BUILT_IN, Access, Need, Role
+from dkronpy.core.model.requests import TokenSpec
+from dkronpy.core.model.unknown_fields import unknown_fields
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.core.values.times import rfc3339
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.accounts import all_roles
+
+# ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
+
+MAX_ROLE: Final = 10_000
+"""The most bytes in a stored role. The commit that makes a token contains its roles."""
+_ANSWERED: Final = frozenset(("built_in", "updated_at", "updated_by"))
+"""The fields that only answers have. Clients may send them back."""
+
+
+class RoleRoutes:
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._roles = context.services.catalog.roles
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/roles", self.all),
+            web.get("/v1/roles/{role}", self.get),
+            web.put("/v1/roles/{role}", self.put),
+            web.delete("/v1/roles/{role}", self.delete),
+        ]
+
+    @needs(Need.SIGN_IN)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [role_shape(role) for role in self._shown(request).values()])
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        name = request.match_info["role"]
+        role = self._shown(request).get(name)
+        if role is None:
+            raise _unknown(name)
+        return answer(request, role_shape(role))
+
+    def _shown(self, request: web.Request) -> dict[str, Role]:
+        """Return the roles that the caller may see: administrators see all, others don't see those of other teams."""
+        access, roles = caller(request).access, all_roles(self._mirror)
+        if access.allows(Need.ADMIN):
+            return roles
+        own = {role.name for role in access.roles}
+        return {name: role for name, role in roles.items() if name in BUILT_IN or name in own}
+
+    @needs(Need.ADMIN)
+    async def put(self, request: web.Request) -> web.Response:
+        """Create or replace a role. Those who have it notice at once."""
+        name = request.match_info["role"]
+        data = await json_object(request)
+        if data.get("name") not in (None, name):
+            raise invalid(("name", f"must be {name!r}, as in the path"))
+        if name in BUILT_IN:
+            raise _fixed(name)
+        if unknown := unknown_fields(Role, data, _ANSWERED):  # ignoring a misspelt condition would widen the role
+            raise SpecError(unknown)
+        role = validated(Role, {**data, "name": name})
+        if len(msgspec.json.encode(role)) > MAX_ROLE:
+            raise SpecError([("", f"the role is too large: at most {MAX_ROLE} bytes are allowed")])
+        old, new = await self._roles.put(role, by=by(request))
+        return answer(request, role_shape(new), status=201 if old is None else 200)
+
+    @needs(Need.ADMIN)
+    async def delete(self, request: web.Request) -> web.Response:
+        """Delete a role that no token has."""
+        name = request.match_info["role"]
+        if name in BUILT_IN:
+            raise _fixed(name)
+        role = await self._roles.delete(name, by=by(request))
+        if role is None:
+            raise _unknown(name)
+        return answer(request, role_shape(role))
+
+
+def role_shape(role: Role) -> dict[str, Any]:
+    """Return a role as answers show it."""
+    return {
+        **role.document(),
+        "built_in": role.name in BUILT_IN,
+        "updated_at": time_or_null(role.since),
+        "updated_by": role.by,
+    }
+
+
+def _unknown(name: str) -> Problem:
+    return Problem(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
+
+
+def _fixed(name: str) -> Problem:
+    return Problem(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
+
+
+# ---- /v1/tokens: tokens that administrators make and revoke, beside those of the token file.
+
+_OPEN: Final = (
+    "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
+)
+
+
+class TokenShape(msgspec.Struct, frozen=True):
+    """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
+
+    name: str
+    roles: tuple[str, ...]
+    created_at: Timestamp | None
+    created_by: str
+    expires_at: Timestamp | None
+    used_at: Timestamp | None
+    """The last use, shown within five minutes."""
+    used_from: str
+    """The address from which it was last used."""
+    expired: bool
+
+
+class NewTokenShape(TokenShape, frozen=True):
+    """A new token with its text."""
+
+    token: str
+    """Its text, which is not shown again."""
+
+
+class RevokedTokenShape(TokenShape, frozen=True):
+    """A token as it was, with what has ended with it and what its holder may still have."""
+
+    links: list[LinkShape]
+    """The signed links that have ended with it."""
+    made_tokens: list[str]
+    """The tokens that were made under its name, and still work."""
+    ping_jobs: list[str]
+    """The jobs whose ping URLs it could read. These still work."""
+
+
+class TokenRoutes:
+    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
+        self._callers = callers
+        self._owners = owners
+        self._settings = context.services.settings
+        self._mirror = context.services.mirror
+        self._tokens = context.services.catalog.tokens
+        self._now = context.services.now
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/tokens", self.all),
+            web.post("/v1/tokens", self.create),
+            web.delete("/v1/tokens/{token}", self.revoke),
+        ]
+
+    @needs(Need.ADMIN)
+    async def all(self, request: web.Request) -> web.Response:
+        stored = sorted(self._mirror.tokens.items())
+        return answer(request, [self._shape(name, token.value) for name, token in stored if not token.value.revoked])
+
+    @needs(Need.ADMIN)
+    async def create(self, request: web.Request) -> web.Response:
+        """Make a token. Only this answer has its text."""
+        if caller(request) is EVERYBODY:
+            raise Problem(409, _OPEN)
+        data = await json_object(request)
+        if unknown := unknown_fields(TokenSpec, data):  # a misspelt expiry would make a token that lasts for ever
+            raise SpecError(unknown)
+        spec, now = validated(TokenSpec, data), self._now()
+        expires = spec.expires(now)
+        if 0 < expires <= now:
+            raise invalid(("expires_at", "is in the past: write a later time"))
+        text, record = await self._tokens.create(spec.name, spec.roles, expires, by=by(request))
+        shape = NewTokenShape(**msgspec.structs.asdict(self._shape(spec.name, record)), token=text)
+        return answer(request, shape, status=201)
+
+    @needs(Need.ADMIN)
+    async def revoke(self, request: web.Request) -> web.Response:
+        name = request.match_info["token"]
+        record = await self._tokens.revoke(name, by=by(request))
+        if record is None:
+            if any(token.name == name for token in self._settings().tokens):
+                fix = "remove its line on every server, and send them the signal HUP; its links end with it"
+                raise Problem(404, f"token {name!r} is in the token file: {fix}")
+            raise Problem(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
+        await self._owners.settle(name)
+        owner = LinkOwner(Via.TOKEN, record.digest)
+        links = ((job, id, link) for job, id, link in self._owners.usable(name) if self._owners.of(link) == owner)
+        shape = RevokedTokenShape(
+            **msgspec.structs.asdict(self._shape(name, record)),
+            links=[link_shape(self._owners, *each) for each in links],
+            made_tokens=_made_tokens(self._mirror, name, self._now()),
+            ping_jobs=_ping_jobs(self._mirror, [self._callers.access_of(record.roles)]),
+        )
+        return answer(request, shape)
+
+    def _shape(self, name: str, token: TokenRecord) -> TokenShape:
+        return TokenShape(
+            name=name,
+            roles=token.roles,
+            created_at=time_or_null(token.since),
+            created_by=token.by,
+            expires_at=time_or_null(token.expires),
+            used_at=time_or_null(token.used),
+            used_from=token.used_from,
+            expired=token.expired(self._now()),
+        )
+
+
+def _made_tokens(mirror: Mirror, name: str, now: int) -> list[str]:
+    """Return the tokens that were made under this name, and still work."""
+    made = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
+    return sorted(each for each, token in made.items() if not (token.revoked or token.expired(now)))
+
+
+def _ping_jobs(mirror: Mirror, accesses: list[Access]) -> list[str]:
+    """Return the jobs whose ping URLs somebody with these roles can read."""
+    jobs = (stored.value for name in sorted(mirror.pings) if (stored := mirror.jobs.get(name)) is not None)
+    return [job.name for job in jobs if job.external and any(one.allows(Need.EDIT, job.name, job) for one in accesses)]
+
+
+# ---- The sessions of people who have signed in at the identity provider.
+
+
+class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
+    """Somebody who has signed in at the identity provider."""
+
+    id: str
+    name: str
+    """The person, as changes name them."""
+    roles: list[str]
+    created_at: Timestamp
+    expires_at: Timestamp
+    used_at: Timestamp
+    """When it was last used, within five minutes."""
+    used_from: str
+    """The address from which it was last used."""
+
+
+class SessionRoutes:
+    def __init__(self, context: Context, callers: Callers) -> None:
+        self._sessions = context.services.catalog.sessions
+        self._callers = callers
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/sessions", self.all), web.delete("/v1/sessions/{session}", self.end)]
+
+    @needs(Need.ADMIN)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [self._shape(id, session) for id, session in self._sessions.open().items()])
+
+    @needs(Need.ADMIN)
+    async def end(self, request: web.Request) -> web.Response:
+        id = request.match_info["session"]
+        session = await self._sessions.end(id, by=by(request))
+        if session is None:
+            raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
+        return answer(request, self._shape(id, session))
+
+    def _shape(self, id: str, session: WebSession) -> SessionShape:
+        return SessionShape(
+            id=id,
+            name=session.name,
+            roles=[role.name for role in self._callers.access_of_person(Person(session.name, session.groups)).roles],
+            created_at=rfc3339(session.since),
+            expires_at=rfc3339(session.expires),
+            used_at=rfc3339(session.used),
+            used_from=session.used_from,
+        )
+
+
+# ---- /v1/people: ends everything of somebody who leaves.
+
+
+class LeaverShape(msgspec.Struct, frozen=True):
+    """What has ended of a person, and what they may still have."""
+
+    name: str
+    sessions: int
+    """How many sessions were ended."""
+    token: bool
+    """Whether a token of this name was revoked."""
+    links: list[LinkShape]
+    """The signed links that have ended."""
+    in_token_file: bool
+    """Whether this server's token file has a token of this name. It still works, and so do its links."""
+    made_tokens: list[str]
+    """The tokens that they have made, and that still work."""
+    ping_jobs: list[str]
+    """The jobs whose ping URLs they could read. These still work."""
+
+
+class PeopleRoutes:
+    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
+        self._services = context.services
+        self._callers = callers
+        self._owners = owners
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.delete("/v1/people/{person}", self.end)]
+
+    @needs(Need.ADMIN)
+    async def end(self, request: web.Request) -> web.Response:
+        """End the sessions, the links and the token that have this name."""
+        name, catalog, mirror = request.match_info["person"], self._services.catalog, self._services.mirror
+        people = catalog.people.named(name)
+        known = [*people, *(each for each in catalog.sessions.open().values() if each.name == name)]
+        accesses = [self._callers.access_of_person(Person(name, each.groups)) for each in known]
+        keys = {person.key for person in people}
+        sessions = await catalog.sessions.end_all(lambda each: each.name == name or each.person in keys, by=by(request))
+        token = await catalog.tokens.revoke(name, by=by(request)) if name in mirror.tokens else None
+        if token is not None:
+            accesses.append(self._callers.access_of(token.roles))
+        links = [link_shape(self._owners, *each) for each in await self._owners.end_person(name)]
+        in_file = any(each.name == name for each in self._services.settings().tokens)
+        made = _made_tokens(mirror, name, self._services.now())
+        if not (accesses or links or in_file or made):
+            raise Problem(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
+        catalog.auditor.note(by(request), Action.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
+        pings = _ping_jobs(mirror, accesses)
+        return answer(request, LeaverShape(name, sessions, token is not None, links, in_file, made, pings))

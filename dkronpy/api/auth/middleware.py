@@ -1,0 +1,152 @@
+"""What happens around every handler: the checks of a request, errors as responses, and the headers of all responses."""
+
+from __future__ import annotations
+
+import functools
+import logging
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Final
+
+from aiohttp import web
+
+from dkronpy.api.auth.callers import Callers, note_refusal
+from dkronpy.api.auth.links import is_use
+from dkronpy.api.auth.origin import Gate
+from dkronpy.api.base.access import CALLER, EVERYBODY, caller, check_access, needs, required
+from dkronpy.api.base.client_address import address_of
+from dkronpy.api.base.context import Hooks, Services
+from dkronpy.api.base.pages import is_ping
+from dkronpy.api.base.requests import SAFE
+from dkronpy.api.base.responses import EXPECTED, Problem, problem
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.values.times import rfc3339
+from dkronpy.storage.catalog.job_names import find_job
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writing import ORIGIN
+
+if TYPE_CHECKING:
+    from aiohttp.typedefs import Handler
+
+log = logging.getLogger(__name__)
+
+_ANY_PATH: Final = "/{unrouted:(?s:.*)}"
+
+
+class Admission:
+    """Wraps the handlers themselves. aiohttp's middlewares and signals would add a tenth to the cost of a request."""
+
+    def __init__(self, services: Services, callers: Callers, hooks: Sequence[Hooks]) -> None:
+        self._services = services
+        self._mirror = services.mirror
+        self._callers = callers
+        self._guards = [one.check_write for one in hooks]
+        self._gate = Gate(services.settings)
+        self._node = services.settings().node_name
+
+    def routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
+        """Return the routes with their checks, and a last one for all other requests."""
+        routes = (*routes, web.route("*", _ANY_PATH, self._unrouted))
+        return [web.route(one.method, one.path, self._checked(one.handler), **one.kwargs) for one in routes]
+
+    def still_admits(self, request: web.Request) -> bool:
+        """Whether the sender of an earlier request is still signed in with the same roles, and may still see the job in
+        its path."""
+        try:
+            check_access(request, required(request), self._mirror)
+        except Problem:
+            return False
+        return self._callers.admits(request)
+
+    def add_headers(self, request: web.Request, response: web.StreamResponse) -> None:
+        """Add the headers that every response has."""
+        services, headers = self._services, response.headers
+        headers["X-Whom"] = self._node
+        if (since := services.stale_since()) is not None:
+            headers["X-Stale-Since"] = rfc3339(since)
+        if services.settings().cors_origin:
+            headers.extend(self._gate.sharing_headers(request))  # keeps an existing Vary header
+
+    def _checked(self, handler: Handler) -> Handler:
+        services, mirror, gate = self._services, self._mirror, self._gate
+
+        @functools.wraps(handler)
+        async def serve(request: web.Request) -> web.StreamResponse:
+            settings = services.settings()
+            ORIGIN.set(address_of(request, settings))
+            if (rejection := await gate.rejection(request, settings)) is not None:
+                response: web.StreamResponse = rejection.response()
+            else:
+                try:
+                    need = required(request) if settings.demands_sign_in else Need.NOTHING
+                    who = request[CALLER] = EVERYBODY if need is Need.NOTHING else self._callers.find(request)
+                    if request.match_info.get("job") in mirror.hash_ids:
+                        _use_current_name(request, mirror)
+                    if who is not EVERYBODY:
+                        check_access(request, need, mirror)
+                    if request.method not in SAFE:
+                        for guard in self._guards:
+                            guard(request)
+                    response = await handler(request)
+                except Exception as error:  # noqa: BLE001 - `_problem` logs those that it doesn't expect
+                    response = self._problem(request, error).response()
+            if not response.prepared:
+                self.add_headers(request, response)
+            return response
+
+        return serve
+
+    def _problem(self, request: web.Request, error: Exception) -> Problem:
+        if isinstance(error, EXPECTED):
+            refusal = problem(error)
+            if "unrouted" not in request.match_info:
+                note_refusal(self._services.catalog.auditor, self._mirror, request, refusal.status)
+            return refusal
+        if isinstance(error, web.HTTPException):
+            return _no_route(request) if error.status == 404 else Problem(error.status, error.text or error.reason)
+        if isinstance(error, web.RequestPayloadError):
+            return Problem(400, f"the body does not match its headers: {' '.join(str(error).split())[:200]}")
+        if isinstance(error, ConnectionResetError) and request.transport is None:
+            return Problem(400, "the connection was closed during the request")
+        log.error("a request failed", exc_info=error, extra={"method": request.method, "path": _public_path(request)})
+        return Problem(500, "the server failed to handle the request: see its log")
+
+    @needs(Need.SIGN_IN)
+    async def _unrouted(self, request: web.Request) -> web.Response:
+        """Answer a CORS preflight request, or redirect a path with a trailing slash. Raises Problem 404 or 405."""
+        if (preflight := self._gate.preflight(request)) is not None:
+            return preflight
+        if allowed := ", ".join(sorted(await _methods(request))):
+            raise Problem(405, f"{request.method} is not allowed here: use {allowed}", headers={"Allow": allowed})
+        path = request.rel_url.raw_path
+        if len(path) > 1 and path.endswith("/"):
+            target = request.rel_url.with_path(path[:-1], encoded=True, keep_query=True)
+            if "unrouted" not in await request.app.router.resolve(request.clone(rel_url=target)):
+                return web.Response(status=301 if request.method in SAFE else 307, headers={"Location": str(target)})
+        raise _no_route(request)
+
+
+async def _methods(request: web.Request) -> set[str]:
+    """Return the methods that have a route for the request's path."""
+    resources = request.app.router.resources()
+    return {method for resource in resources for method in (await resource.resolve(request))[1]} - {"*"}
+
+
+def _no_route(request: web.Request) -> Problem:
+    return Problem(404, f"there is no route {request.path[:200]!r}: GET /v1/openapi.yaml lists them")
+
+
+def _use_current_name(request: web.Request, mirror: Mirror) -> None:
+    """Let the path name a job as the system did that it comes from. The caller must see the job: otherwise the response
+    would tell its name."""
+    path = request.match_info
+    creates = request.method == "PUT" and len(path) == 1
+    if not creates:
+        stored = find_job(mirror, path["job"])
+        if stored is not None and caller(request).access.allows(Need.VIEW, stored.value.name, stored.value):
+            path["job"] = stored.value.name
+
+
+def _public_path(request: web.Request) -> str:
+    """Return the request's path for the log. The paths of signed links and pings are secrets."""
+    resource = request.match_info.route.resource
+    return resource.canonical if resource is not None and (is_use(request) or is_ping(request)) else request.path

@@ -1,0 +1,132 @@
+"""The people who have signed in, and their cookies."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import urlsplit
+
+from aiohttp import web
+
+from dkronpy.api.base.client_address import address_of, comes_from
+from dkronpy.api.base.responses import Problem
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.auth.roles import fits
+from dkronpy.storage.catalog.writers.accounts import WebSessions
+
+# ---- Where browsers reach this server, and the cookies that they keep for it.
+
+_SCHEMES: Final = ("http", "https")
+
+
+def base_url(request: web.Request, settings: Settings) -> str:
+    """Return the address before `/v1` and `/ui`: `public-url`, or else what the browser has asked for."""
+    if settings.public_url:
+        return settings.public_url
+    forwarded = request.headers.get("X-Forwarded-Proto", "")
+    return f"{forwarded if forwarded in _SCHEMES else request.scheme}://{request.host}"
+
+
+def set_cookie(response: web.Response, base: str, name: str, value: str, seconds: int) -> None:
+    """Let the browser send a cookie to the API, and only there. Scripts can't read it, and pages of other sites can't
+    send it with a request that changes something."""
+    response.set_cookie(
+        name,
+        value,
+        max_age=seconds,
+        path=f"{urlsplit(base).path}/v1",
+        secure=base.startswith("https:"),
+        httponly=True,
+        samesite="Lax",
+    )
+
+
+def drop_cookie(response: web.Response, base: str, name: str) -> None:
+    set_cookie(response, base, name, "", 0)
+
+
+# ---- Who has signed in: by the cookie of a session, or by the header of a proxy that the settings trust.
+
+COOKIE: Final = "dkron_session"
+PERSON: Final = "user:"
+"""With this prefix, a person's name can stand for a group that has only this member."""
+MAX_NAME: Final = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Person:
+    """`session` is the id of their session; empty if a proxy has signed them in."""
+
+    name: str
+    groups: tuple[str, ...]
+    session: str = ""
+
+    @property
+    def all_groups(self) -> tuple[str, ...]:
+        """Their groups, and the one that stands for them alone."""
+        return *(group for group in self.groups if not group.startswith(PERSON)), PERSON + self.name
+
+
+def is_in(group: str, patterns: Sequence[str]) -> bool:
+    """Whether a group fits one of the patterns. One that stands for a person only fits `*` and those that begin with
+    `user:`, because people may choose a name that looks like a group."""
+    if group.startswith(PERSON):
+        patterns = [pattern for pattern in patterns if pattern == "*" or pattern.startswith(PERSON)]
+    return fits(group, patterns)
+
+
+def by_cookie(request: web.Request, settings: Settings, sessions: WebSessions) -> Person | None:
+    """Return whose session the request's cookie is; None if it has none, or one that has ended."""
+    cookie = request.cookies.get(COOKIE)
+    found = None if cookie is None else sessions.find(cookie)
+    if found is None or found[1].issuer != settings.oidc_issuer:
+        return None
+    id, session = found
+    sessions.uses.note(id, address_of(request, settings))
+    return Person(session.name, session.groups, id)
+
+
+def by_proxy(request: web.Request, settings: Settings) -> Person | None:
+    """Return whom a trusted proxy names; None if the request has no such header. Raises Problem 401 if it has one that
+    does not count."""
+    if not settings.auth_proxy_header:
+        return None
+    names = _values(request, settings.auth_proxy_header)
+    if not any(names):
+        return None
+    if not comes_from(request, settings.auth_proxy_from):
+        raise _unknown(
+            f"the header {settings.auth_proxy_header} does not count from {request.remote}: if that is the proxy that "
+            "signs people in, add it to auth-proxy-from",
+        )
+    groups = _values(request, settings.auth_proxy_groups_header)
+    if len(names) > 1 or len(groups) > 1:
+        raise _unknown("the proxy has passed on a header by which somebody else names a person: let it remove that")
+    try:
+        return Person(checked_name(names[0]), tuple(split_groups(groups[0])) if groups else ())
+    except ValueError as error:
+        raise _unknown(str(error)) from None
+
+
+def _values(request: web.Request, header: str) -> list[str]:
+    return [*request.headers.getall(header, ())] if header else []
+
+
+def split_groups(text: str) -> list[str]:
+    """Return the groups in a header. Proxies separate them by commas, and some by `|`."""
+    return [group.strip() for group in text.replace("|", ",").split(",") if group.strip()]
+
+
+def checked_name(text: str) -> str:
+    """Return a person's name as it is recorded. Raises ValueError."""
+    name = text.strip()
+    if not name or len(name) > MAX_NAME or not name.isprintable():
+        raise ValueError(
+            f"the name {name[:MAX_NAME]!r} can't be used: it must have 1 to {MAX_NAME} printable characters"
+        )
+    return name
+
+
+def _unknown(detail: str) -> Problem:
+    return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron"'})

@@ -1,0 +1,275 @@
+"""The checks of a request before its caller is known: Host, Origin and TLS."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+import socket
+import ssl
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from aiohttp import web
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
+
+from dkronpy.api.auth.links import is_use
+from dkronpy.api.auth.oidc.routes import BROWSED
+from dkronpy.api.base.client_address import comes_from, peer
+from dkronpy.api.base.pages import is_dashboard, is_ping
+from dkronpy.api.base.requests import SAFE
+from dkronpy.api.base.responses import Problem
+from dkronpy.cluster.config import Settings
+from dkronpy.util.loops import canonical_name, is_address
+from dkronpy.util.tls.outgoing import default_context
+from dkronpy.util.tls.pem import BadCertificate, PemFile, check_dates
+from dkronpy.util.tls.port import Expiry, Renewed
+
+log = logging.getLogger(__name__)
+
+# ---- The checks of a request's Host and Origin.
+#
+# Without them, any web site that a user visits could create shell jobs on a node on the user's machine. Browsers let
+# pages send requests to other sites, and a site can point its own host name to a loopback address. So we reject
+# requests that a browser marks as coming from another site, and requests for a name that such a site could own.
+
+LOOKUP: Final = 5.0
+"""Seconds that the resolver has to find the machine's full name."""
+_PRIVATE_NAME: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
+"""The names that nobody can register: those without a dot, and those in the domains of private networks."""
+_ALLOWED: Final = {
+    "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
+    "Access-Control-Allow-Headers": (
+        "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID"
+    ),
+    "Access-Control-Max-Age": "600",
+}
+_EXPOSED: Final = (
+    "ETag, Idempotent-Replayed, Location, X-Next-Cursor, X-Output-Size, X-Output-Start, X-Stale-Since, X-Total-Count, "
+    "X-Whom"
+)
+
+
+class Gate:
+    """Admits or rejects requests by the current settings."""
+
+    def __init__(self, settings: Callable[[], Settings]) -> None:
+        self._settings = settings
+        self._known: Settings | None = None
+        self._hosts: dict[str, bool] = {}
+        self._machine: asyncio.Task[frozenset[str]] | None = None
+
+    async def rejection(self, request: web.Request, settings: Settings) -> Problem | None:
+        """Return why the request is rejected; None if it is admitted.
+
+        Pings always are: other sites can't guess their paths, and hosts may use any name of this one."""
+        if settings is not self._known:
+            self._known = settings
+            self._hosts = {}
+            self._machine = None
+        headers = request.headers
+        host = headers.get("Host", "")  # browsers always send one
+        if host and not self._hosts.get(host):
+            # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
+            # here has no token and no cookie, but a proxy may sign it in.
+            secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
+            if not (secret or request.secure or is_ping(request) or await self._is_ours(host, settings)):
+                return Problem(
+                    421,
+                    f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
+                    f"--public-url http://{host[:100]}, or with tokens; otherwise use its address",
+                )
+        origin = headers.get("Origin")
+        if origin is not None:
+            if not (is_own_page(request, settings) or self.shared(origin) or is_ping(request)):
+                return Problem(403, f"pages of {origin[:100]!r} may not use this API: allow them with --cors-origin")
+        elif headers.get("Sec-Fetch-Site") == "cross-site" and not (_follows_link(request) or is_ping(request)):
+            return Problem(403, "pages of other sites may not use this API: allow them with --cors-origin")
+        return None
+
+    def shared(self, origin: str | None) -> bool:
+        """Whether `--cors-origin` allows pages of this origin to use the API."""
+        allowed = self._settings().cors_origin
+        return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
+
+    def sharing_headers(self, request: web.Request) -> Mapping[str, str]:
+        """Return the CORS headers of the response, if `--cors-origin` is set."""
+        origin = request.headers.get("Origin")
+        if origin is None or not self.shared(origin):
+            return {"Vary": "Origin"}
+        return {"Vary": "Origin", "Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED}
+
+    def preflight(self, request: web.Request) -> web.Response | None:
+        """Return the response to a CORS preflight request; None for other requests and origins that are not allowed."""
+        if request.method != "OPTIONS" or "Access-Control-Request-Method" not in request.headers:
+            return None
+        return web.Response(status=204, headers=_ALLOWED) if self.shared(request.headers.get("Origin")) else None
+
+    async def _is_ours(self, host: str, settings: Settings) -> bool:
+        known = self._hosts.get(host)
+        if known is None:
+            known = names_node(host, settings) or await self._names_machine(host)
+            if len(self._hosts) < 1000:
+                self._hosts[host] = known
+        return known
+
+    async def _names_machine(self, host: str) -> bool:
+        if self._machine is None:  # one task for all requests, because the resolver may take long
+            self._machine = asyncio.create_task(machine_names())
+        return host_name(host) in await asyncio.shield(self._machine)
+
+
+def names_node(host: str, settings: Settings) -> bool:
+    """Whether a Host header means this node. It may be any IP address or private name, the node's name, or a name in
+    its addresses or allowed origins. The first two are safe, because an attacking page sends its own site's name."""
+    name = host_name(host)
+    if name is None:
+        return False
+    if _PRIVATE_NAME.fullmatch(name) or is_address(name):
+        return True
+    origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
+    ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
+    return name in {ours_name.lower().rstrip(".") for ours_name in ours | origins} - {""}
+
+
+async def machine_names() -> frozenset[str]:
+    """Return the machine's host name, and its full name if the resolver knows it. Other sites can't choose either."""
+    name = socket.gethostname()
+    names = {name}
+    try:
+        names.add(await canonical_name(name, LOOKUP) or name)
+    except (OSError, UnicodeError) as error:
+        log.info("the full name of this machine is unknown: %s", error)
+    return frozenset(each.lower().rstrip(".") for each in names)
+
+
+def host_name(host: str) -> str | None:
+    """Return the name in a Host header, in lower case, without port or brackets; None if it is malformed."""
+    try:
+        parts = urlsplit(f"//{host}")
+        parts.port  # noqa: B018 - raises for an invalid port
+    except ValueError:
+        return None
+    if parts.path or parts.query or parts.fragment or parts.username is not None or parts.hostname is None:
+        return None
+    return parts.hostname.rstrip(".")
+
+
+def same_origin(origin: str, host: str) -> bool:
+    """Whether a page's origin is this host. The scheme may differ behind a proxy that terminates TLS."""
+    scheme, separator, authority = origin.partition("://")
+    return bool(separator) and scheme in ("http", "https") and authority.lower() == host.lower() != ""
+
+
+def is_own_page(request: web.Request, settings: Settings) -> bool:
+    """Whether a page of this server sends the request, or no page at all. Only then a session's cookie counts, and what
+    a proxy says: browsers add both to the requests of any site."""
+    origin = request.headers.get("Origin")
+    if origin is not None:
+        public = urlsplit(settings.public_url)
+        ours = f"{public.scheme}://{public.netloc}".lower()
+        return same_origin(origin, request.headers.get("Host", "")) or origin.lower() == ours
+    site = request.headers.get("Sec-Fetch-Site")
+    return request.method in SAFE if site is None else site in ("same-origin", "none")
+
+
+def _follows_link(request: web.Request) -> bool:
+    """Whether a user follows a link on another site to the dashboard or to the page of a signed link, or comes back
+    from the identity provider. That is safe, because the other site can't read the response."""
+    shows = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in SAFE)
+    return shows and request.headers.get("Sec-Fetch-Mode") == "navigate"
+
+
+# ---- TLS on the HTTP port: its certificate files, and who may call without TLS or without a certificate.
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """The TLS context of the port, and when its certificate and the callers' newest authority expire."""
+
+    context: ssl.SSLContext
+    expiries: tuple[Expiry, ...]
+
+
+class HttpsFiles:
+    """PEM files: the server's certificate (with any intermediate ones), its key, and the callers' authorities."""
+
+    def __init__(self, certificate: Path, key: Path, clients: Path | None = None) -> None:
+        self.certificate = PemFile("http-cert-file", certificate)
+        self.key = PemFile("http-key-file", key)
+        self.clients = None if clients is None else PemFile("http-client-ca-file", clients)
+        self._all = [file for file in (self.certificate, self.key, self.clients) if file is not None]
+
+    def __str__(self) -> str:
+        return ", ".join(map(str, self._all))
+
+    def read(self) -> list[bytes]:
+        """Return the content of the files. Raises BadCertificate."""
+        return [file.read() for file in self._all]
+
+    def check(self) -> Credentials:
+        """Read and check the files. Raises BadCertificate."""
+        try:
+            return _check(self)
+        except (OSError, ValueError, UnsupportedAlgorithm) as error:
+            raise BadCertificate(f"{self} can't be used: {error}") from error
+
+
+class Tls(Renewed[Credentials]):
+    """The API's TLS, from the newest valid files. If these have authorities for callers, every caller must present a
+    certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
+
+    def __init__(self, files: HttpsFiles) -> None:
+        """Raises BadCertificate."""
+        super().__init__("API", files.read, files.check)
+        self._wants_certificate = files.clients is not None
+
+    @property
+    def accepting(self) -> ssl.SSLContext:
+        return self._held.context
+
+    def refusal(self, request: web.Request) -> web.Response | None:
+        if self._wants_certificate and not request.get_extra_info("peercert"):
+            detail = (
+                "this server only answers callers with a certificate: use https://, and present one that an authority "
+                "in its http-client-ca-file has signed"
+            )
+            return Problem(421, detail).response()
+        if request.secure or ((address := peer(request)) is not None and address.is_loopback):
+            return None
+        upgrade = {"Upgrade": "TLS/1.2, HTTP/1.1", "Connection": "Upgrade"}
+        return Problem(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
+
+
+def _check(files: HttpsFiles) -> Credentials:
+    own = files.certificate.certificates()[0]
+    check_dates(f"{files.certificate}: the certificate", own)
+    if not _is_for_servers(own):
+        raise BadCertificate(
+            f"{files.certificate} is not for servers: make one with the extended key usage serverAuth, or with none"
+        )
+    files.key.check_key_of(files.certificate, own)
+    context = default_context(purpose=ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(files.certificate.path, files.key.path)
+    expiries = [Expiry("server", f"the API's certificate {files.certificate.path}", own.not_valid_after_utc)]
+    if files.clients is not None:
+        newest = max(files.clients.certificates(), key=lambda authority: authority.not_valid_after_utc)
+        check_dates(f"{files.clients}: the callers' authority", newest)
+        context.load_verify_locations(files.clients.path)
+        context.verify_mode = ssl.CERT_OPTIONAL  # a caller without one gets a readable answer: see `refusal`
+        authority = f"the authority of the API's callers, in {files.clients.path},"
+        expiries.append(Expiry("clients", authority, newest.not_valid_after_utc))
+    return Credentials(context, tuple(expiries))
+
+
+def _is_for_servers(certificate: x509.Certificate) -> bool:
+    try:
+        usages = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+    except x509.ExtensionNotFound:
+        return True
+    return Usage.SERVER_AUTH in usages or Usage.ANY_EXTENDED_KEY_USAGE in usages

@@ -1,0 +1,1 @@
+"""What all routes share: reading requests, checking access, and writing responses."""

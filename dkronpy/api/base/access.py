@@ -1,0 +1,297 @@
+"""What a caller may see and do."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from weakref import WeakKeyDictionary
+
+from aiohttp import web
+from msgspec.structs import replace
+
+from dkronpy.api.base.pages import is_dashboard
+from dkronpy.api.base.responses import Problem, no_job
+from dkronpy.core.model.auth.credentials import Via
+from dkronpy.core.model.auth.roles import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.names import is_named
+from dkronpy.core.model.outage import Outage
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.chains import blockers
+from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+
+# ---- What a request may do: the caller's roles, and what each route needs.
+#
+# Every handler states its need with `@needs`, and `x-needs` in openapi.yaml repeats it. A handler whose path names no
+# job leaves out what the caller may not see: it reads `Context.visibility(request)`.
+
+_Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
+INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
+
+
+class Caller(NamedTuple):
+    """Who sent a request: the name under which changes are recorded, and what it may do. People also have the groups
+    that the identity provider names, and a session if they have signed in here."""
+
+    name: str
+    access: Access
+    groups: tuple[str, ...] = ()
+    session: str = ""
+    via: Via = Via.NOTHING
+    digest: str = ""
+    """That of their token, if they have one."""
+
+
+CALLER: Final = web.RequestKey("caller", Caller)
+ANONYMOUS: Final = "api"
+EVERYBODY: Final = Caller(ANONYMOUS, EVERYTHING)
+"""The caller on a server that lets everybody in, and of requests that need no sign-in."""
+
+
+def caller(request: web.Request) -> Caller:
+    return request[CALLER]
+
+
+def by(request: web.Request) -> str:
+    """Return the name of the request's author."""
+    return caller(request).name
+
+
+def needs(need: Need) -> Callable[[_Handler], _Handler]:
+    """Declare what the requests of a handler need."""
+
+    def declare(handler: _Handler) -> _Handler:
+        vars(handler)["need"] = need  # methods and wrappers show it, too
+        return handler
+
+    return declare
+
+
+def need_of(handler: Callable[..., object]) -> Need | None:
+    """Return what a handler has declared."""
+    return getattr(handler, "need", None)
+
+
+def required(request: web.Request) -> Need:
+    """Return what a request needs."""
+    if is_dashboard(request) or request.method == "OPTIONS":
+        return Need.NOTHING
+    return need_of(request.match_info.handler) or Need.ADMIN
+
+
+def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:
+    """Raise Problem 403 if the caller may not do what the request needs, or 404 if the path names a job that it may not
+    see."""
+    access = caller(request).access
+    name = request.match_info.get("job", "")
+    stored = mirror.jobs.get(name)
+    job = None if stored is None else stored.value
+    if access.allows(need, name, job):
+        return
+    if not access.allows(need):  # for any job, so that the response doesn't tell whether this one exists
+        raise forbidden(need)
+    if stored is None and need is Need.EDIT:  # the handler checks the job that it creates
+        return
+    if not access.allows(Need.VIEW, name, job):
+        if request.method == "PUT" and need is Need.EDIT:
+            return  # the handler answers as for a new job that the caller may not create
+        raise no_job(name)
+    raise forbidden(need, name)
+
+
+def writable(request: web.Request, old: Job | None, new: Job) -> Job:
+    """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises Problem
+    403."""
+    refuse(refusals(caller(request).access, old, new))
+    return new
+
+
+def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) -> None:
+    """Raise Problem 403 if the caller may not give these variables to a run of the job."""
+    refuse(env_refusals(caller(request).access, job, env))
+
+
+def covers(access: Access, need: Need, pattern: str) -> bool:
+    """Whether a role allows this for every job whose name fits the pattern."""
+    roles = (role for role in access.roles if role.grants(need) and not (role.owners or role.metadata))
+    return any(not role.jobs or is_named(pattern, role.jobs) for role in roles)
+
+
+def refuse(errors: Sequence[Refusal]) -> None:
+    """Raise Problem 403 if there are any."""
+    if errors:
+        raise Problem(403, str(SpecError([*errors])), errors, headers=INSUFFICIENT)
+
+
+def forbidden(need: Need, job: str = "") -> Problem:
+    """Return the response to a request whose caller lacks a role."""
+    what = f"job {job!r}" if job else "this"
+    return Problem(
+        403,
+        f"your roles don't allow {need.value!r} for {what}: GET /v1/whoami lists them; an administrator can add one",
+        headers=INSUFFICIENT,
+    )
+
+
+# ---- What a caller may see. Everything else is left out of lists, searches, counts, streams and exports.
+
+_NONE: Final = frozenset[str]()
+
+
+class Visibility:
+    """The jobs that a caller may see."""
+
+    def __init__(self, mirror: Mirror, access: Access) -> None:
+        self._mirror = mirror
+        self.access = Access(access.roles)  # a copy, because the visibility is kept only as long as the original
+        self.unlimited = access.allows(Need.VIEW_ALL)
+        """Whether the caller sees everything, so that nothing has to be left out."""
+        self.all_output = access.allows_all(Need.OUTPUT)
+        """Whether the caller may see the output of every run."""
+        self._jobs: dict[str, Versioned[Job]] | None = None
+        self._patterns: dict[str, bool] = {}
+        """Whether one of these jobs fits a pattern."""
+
+    @property
+    def jobs(self) -> Mapping[str, Versioned[Job]]:
+        """The existing jobs that the caller may see."""
+        if self.unlimited:
+            return self._mirror.jobs
+        if self._jobs is None:
+            self._jobs = {name: stored for name, stored in self._mirror.jobs.items() if self.sees(name)}
+        return self._jobs
+
+    @property
+    def names(self) -> frozenset[str] | None:
+        """The names of these jobs, as a condition for the history; None if nothing has to be left out."""
+        return None if self.unlimited else frozenset(self.jobs)
+
+    @property
+    def outages(self) -> Set[str]:
+        """The names of these jobs that are in an outage."""
+        return self._mirror.outages if self.unlimited else self._mirror.outages & self.jobs.keys()
+
+    @property
+    def names_with_output(self) -> frozenset[str] | None:
+        """The names of those jobs whose output the caller may see, too; None if that is all output."""
+        return None if self.all_output else frozenset(self.jobs) - self.hides_output(self.jobs)
+
+    def sees(self, name: str) -> bool:
+        """Whether the caller may know about this job, which may have been deleted."""
+        return self.unlimited or self.allows(Need.VIEW, name)
+
+    def sees_any(self, pattern: str) -> bool:
+        """Whether the caller may know about a job that fits a name in which `*` stands for any text."""
+        if self.unlimited or "*" not in pattern:
+            return self.sees(pattern)
+        if pattern not in self._patterns:
+            covered = covers(self.access, Need.VIEW, pattern)
+            self._patterns[pattern] = covered or any(is_named(name, (pattern,)) for name in self.jobs)
+        return self._patterns[pattern]
+
+    def hides_output(self, jobs: Iterable[str]) -> frozenset[str]:
+        """Return those of these jobs whose output the caller may not see."""
+        if self.all_output:
+            return _NONE
+        return frozenset(name for name in frozenset(jobs) if not self.allows(Need.OUTPUT, name))
+
+    def sees_parent(self, job: str, parent: str) -> bool:
+        """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
+        stored = self._mirror.jobs.get(job)
+        return self.sees(parent) or (stored is not None and parent in stored.value.parents and self.sees(job))
+
+    def seen_outage(self, job: str, outage: Outage) -> Outage:
+        """Return a job's outage without the name of a hidden job that blocks it."""
+        if not outage.blocked_by or self.sees_parent(job, outage.blocked_by):
+            return outage
+        return replace(outage, blocked_by="another job", detail="it waits for a job that your roles don't show")
+
+    def hidden_relatives(self, name: str) -> frozenset[str]:
+        """Return the names of the job's dependents and blockers that the caller may not see."""
+        if self.unlimited:
+            return _NONE
+        stored = self._mirror.jobs.get(name)
+        above = _NONE if stored is None else blockers(self._mirror, stored.value)
+        return frozenset(job for job in (*self._mirror.dependents.get(name, ()), *above) if not self.sees(job))
+
+    def edits(self, edits: Sequence[Edit]) -> list[Edit]:
+        """Return a job's changes as they look to the caller. A definition that only others may see looks like none."""
+        return [edit if self.sees_version(edit.job) else Edit(edit.since, edit.by) for edit in edits]
+
+    def sees_version(self, job: Job | None) -> bool:
+        """Whether the caller may see this definition of a job, which may be an old one. There is nothing to hide if it
+        is None."""
+        return self.unlimited or job is None or self.access.allows(Need.VIEW, job.name, job)
+
+    def allows(self, need: Need, name: str) -> bool:
+        stored = self._mirror.jobs.get(name)
+        return self.access.allows(need, name, None if stored is None else stored.value)
+
+    def update(self, names: Iterable[str]) -> None:
+        """Take notice of jobs that have changed."""
+        self._patterns.clear()
+        if self._jobs is None:
+            return
+        for name in names:
+            stored = self._mirror.jobs.get(name)
+            if stored is not None and self.sees(name):
+                self._jobs[name] = stored
+            else:
+                self._jobs.pop(name, None)
+
+
+class Visibilities:
+    """Keeps what each caller may see, and follows the changes of jobs."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+        self._known: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
+        mirror.subscribe(self._changed, mirror.keys.job)
+
+    def of(self, request: web.Request) -> Visibility:
+        access = caller(request).access
+        visibility = self._known.get(access)
+        if visibility is None:
+            visibility = self._known[access] = Visibility(self._mirror, access)
+        return visibility
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        names = {change.name for change in changes}
+        for visibility in self._known.values():
+            visibility.update(names)
+
+
+# ---- Keeps what is expensive to compute for each group of callers who see the same jobs.
+
+IDLE: Final = 300.0
+"""Seconds after which something that nobody has used is dropped."""
+
+
+class Closable(Protocol):
+    def close(self) -> None: ...
+
+
+_Kept = TypeVar("_Kept", bound=Closable)
+
+
+class PerVisibility(Generic[_Kept]):
+    """Makes an object for each visibility, and closes it once it is idle. All who see everything share one, which is
+    made at once and stays."""
+
+    def __init__(self, make: Callable[[Visibility | None], _Kept]) -> None:
+        """`make` takes None for those who see everything."""
+        self._make = make
+        self._shared = make(None)
+        self._kept: dict[Visibility, tuple[float, _Kept]] = {}
+        """Each with the time of its last use, which is also their order."""
+
+    def of(self, visibility: Visibility) -> _Kept:
+        if visibility.unlimited:
+            return self._shared
+        now = time.monotonic()
+        _, made = self._kept.pop(visibility, None) or (now, self._make(visibility))
+        self._kept[visibility] = now, made
+        while self._kept[oldest := next(iter(self._kept))][0] < now - IDLE:
+            self._kept.pop(oldest)[1].close()
+        return made

@@ -1,0 +1,61 @@
+"""The address from which a request comes, also behind proxies."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.cluster.config import Settings
+from dkronpy.util.net.hosts import split_host_port
+
+_Address = IPv4Address | IPv6Address
+_LONGEST: Final = 100
+"""More characters than any address has, with its port."""
+
+
+def comes_from(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
+    """Whether the other end of the request's connection is in one of these networks."""
+    return bool(networks) and _is_in(peer(request), networks)
+
+
+def peer(request: web.Request) -> _Address | None:
+    """Return the other end of the request's connection; None if it is not known."""
+    return _read(request.remote or "")[0]
+
+
+def address_of(request: web.Request, settings: Settings) -> str:
+    """Return the address of whoever sent a request; "" if it is not known.
+
+    Each proxy adds the address that it sees to the end of X-Forwarded-For. So an entry only counts if the proxy that
+    has added it is trusted: the sender may have written all others."""
+    address, text = _read(request.remote or "")
+    trusted = settings.trusted_proxies
+    if not (proxies := trusted + settings.auth_proxy_from) or not _is_in(address, proxies):
+        return text
+    for entry in reversed(",".join(request.headers.getall("X-Forwarded-For", ())).split(",")):
+        address, named = _read(entry.strip()[:_LONGEST])
+        text = named or text
+        if not _is_in(address, trusted):
+            break
+    return text
+
+
+def _is_in(address: _Address | None, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
+    return address is not None and any(address in network for network in networks)
+
+
+@lru_cache(maxsize=4096)
+def _read(text: str) -> tuple[_Address | None, str]:
+    """Return the address in a text, and its usual form. It has no zone or port, and is an IPv4 address where it stands
+    for one."""
+    try:
+        host = text if text.count(":") > 1 and not text.startswith("[") else split_host_port(text, 0)[0]
+        address = ip_address(host.partition("%")[0])
+    except ValueError:
+        return None, ""
+    address = getattr(address, "ipv4_mapped", None) or address
+    return address, str(address)

@@ -1,0 +1,270 @@
+"""What all resources of the API share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+from aiohttp import web
+
+from dkronpy.api.base.access import Visibilities, Visibility, caller
+from dkronpy.api.base.execution_reader import ExecutionReader
+from dkronpy.api.base.job_json import ExtraFields, JobJson
+from dkronpy.api.base.responses import Problem, no_job
+from dkronpy.api.base.shapes import ToldShape
+from dkronpy.api.base.streams import Streams
+from dkronpy.api.base.surroundings import Surroundings
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.gossip.gossip import KeyReport
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import Membership
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.calendar import Calendar
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.nodes.member import Member, Peer
+from dkronpy.core.model.records import Pause
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.schedule.wording import Clock
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.provisions import Provisions
+from dkronpy.storage.history.contract import History
+
+# ---- The parts of the agent that the API uses.
+
+
+class Keyring(Protocol):
+    """Manages the gossip keys of all nodes. Each report says which nodes took part."""
+
+    async def list_keys(self) -> KeyReport: ...
+
+    async def install_key(self, key: bytes) -> KeyReport: ...
+
+    async def use_key(self, key: bytes) -> KeyReport: ...
+
+    async def remove_key(self, key: bytes) -> KeyReport: ...
+
+
+class Cluster(Protocol):
+    """The cluster as this node sees it."""
+
+    def members(self) -> Sequence[Member]:
+        """Return every known member, including this node."""
+        ...
+
+    def leader(self) -> str | None:
+        """Return the name of the leader; None if there is none."""
+        ...
+
+    def leading(self) -> bool:
+        """Whether this node leads now."""
+        ...
+
+    def peers(self) -> Sequence[Peer]:
+        """Return the servers that take part in the election."""
+        ...
+
+    def store_members(self) -> tuple[Membership, ClusterView | None]:
+        """Return what this server knows of its embedded store and of the other servers; None for an outside store."""
+        ...
+
+    async def remove(self, name: str) -> None:
+        """Remove a node that is gone. Raises ReplicationError and StoreError."""
+        ...
+
+    def keyring(self) -> Keyring | None:
+        """Return the cluster's keys; None if gossip is not encrypted."""
+        ...
+
+    async def await_lockout(self) -> Sequence[str]:
+        """Wait until the servers' own etcd rejects the keys that were removed. Return the servers that are late."""
+        ...
+
+    def stopping(self) -> bool:
+        """Whether this node has been asked to stop."""
+        ...
+
+    async def leave(self) -> None:
+        """Leave the cluster and stop. Returns before this is complete."""
+        ...
+
+    async def dismiss(self, node: Member) -> None:
+        """Make another node `leave`. Raises ConnectionError."""
+        ...
+
+
+@dataclass(frozen=True)
+class Services:
+    """The API calls `settings` for each request, because a reload may replace them (tokens, tags). `now` returns ns
+    since the epoch. `faults` returns this node's current problems, and `warnings` those that it will soon have. While
+    the store is unavailable, `stale_since` returns the time (ns) when the mirror was last up to date; otherwise
+    None."""
+
+    settings: Callable[[], Settings]
+    mirror: Mirror
+    catalog: Catalog
+    history: History
+    cluster: Cluster
+    metrics: Metrics
+    now: Callable[[], int]
+    faults: Callable[[], Sequence[str]]
+    warnings: Callable[[], Sequence[str]]
+    stale_since: Callable[[], int | None]
+
+
+# ---- What features add to the core's routes.
+
+
+class Question(NamedTuple):
+    """What a caller wants explained: a `run` of a job, or else the time `at` (ns), or else the job's newest trouble."""
+
+    visibility: Visibility
+    job: Job
+    edits: Sequence[Edit]
+    run: int
+    at: int | None
+    now: int
+    show: Clock
+
+
+class Hooks:
+    """A feature overrides those that it needs. The defaults add nothing."""
+
+    def job_fields(self) -> ExtraFields | None:
+        return None
+
+    def job_filters(self, request: web.Request) -> Iterable[Callable[[Job], bool]]:
+        """Return the tests that the query sets for the jobs in a list. Raises Problem 400."""
+        return ()
+
+    def channels(self) -> Collection[str]:
+        """Return the channels that jobs can name."""
+        return ()
+
+    def attracted(self, job: Job) -> Iterable[str]:
+        """Return the channels that hear of a job because of what it says about itself, such as its owner."""
+        return ()
+
+    def lends_mail_server(self, settings: Settings) -> bool:
+        """Whether the owners of jobs can get mail although the settings name no mail server."""
+        return False
+
+    def alarms(self) -> Iterable[str]:
+        """Return the names of the cluster's open alarms."""
+        return ()
+
+    async def told(self, context: Context, question: Question) -> ToldShape | None:
+        """Return who was told of a job's trouble; None if none is on record."""
+        return None
+
+    def check_write(self, request: web.Request) -> None:
+        """Raise Problem to refuse a request that may change something."""
+
+    def dormant(self) -> bool:
+        """Whether another cluster is in charge of the jobs and their links."""
+        return False
+
+    def pause(self) -> Pause | None:
+        """Return a pause that people are shown instead of the stored one."""
+        return None
+
+
+# ---- What the API builds from them.
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """Each resource gets the same context."""
+
+    services: Services
+    job_json: JobJson
+    executions: ExecutionReader
+    streams: Streams
+    visibilities: Visibilities
+    hooks: Sequence[Hooks]
+
+    def visibility(self, request: web.Request) -> Visibility:
+        """Return what the request's caller may see."""
+        return self.visibilities.of(request)
+
+    def surroundings(self, request: web.Request) -> Surroundings:
+        """Return the channels, groups and nodes that the request's caller may see."""
+        return self.surroundings_of(self.visibility(request))
+
+    def surroundings_of(self, visibility: Visibility) -> Surroundings:
+        return Surroundings(visibility, self.services.mirror, self.services.cluster.members, self.attracted)
+
+    def attracted(self, job: Job) -> list[str]:
+        return [name for hooks in self.hooks for name in hooks.attracted(job)]
+
+    def usable_secrets(self, request: web.Request, need: Need = Need.EDIT) -> frozenset[str]:
+        """Return the names of the secrets that the caller may change, and use in jobs. With `Need.VIEW`, those that it
+        could use as an editor."""
+        allows = caller(request).access.allows
+        return frozenset(name for name in self.services.mirror.secrets if allows(need, name))
+
+    @property
+    def exclusions(self) -> Exclusions:
+        """The times that the calendars in this server's mirror exclude."""
+        return self.job_json.exclusions
+
+    @property
+    def calendars(self) -> dict[str, Calendar]:
+        """The existing calendars, by name."""
+        records = self.services.mirror.calendars
+        return {name: calendar for name in sorted(records) if (calendar := records[name].value.calendar) is not None}
+
+    @property
+    def provisions(self) -> Provisions:
+        """What the cluster has for its jobs now."""
+        mirror, settings = self.services.mirror, self.services.settings()
+        mail = bool(settings.mail_host or any(hooks.lends_mail_server(settings) for hooks in self.hooks))
+        return Provisions(self.calendars, self.channels, mirror.secrets, mail)
+
+    @property
+    def channels(self) -> Collection[str]:
+        """The names of the existing channels. At most one feature has any."""
+        for hooks in self.hooks:
+            if names := hooks.channels():
+                return names
+        return ()
+
+    @property
+    def dormant(self) -> bool:
+        return any(hooks.dormant() for hooks in self.hooks)
+
+    @property
+    def shown_pause(self) -> Pause | None:
+        """The newest pause as people are told of it."""
+        for hooks in self.hooks:
+            if (pause := hooks.pause()) is not None:
+                return pause
+        return None if (stored := self.services.mirror.pause) is None else stored.value
+
+    def jobs(self, request: web.Request) -> list[Versioned[Job]]:
+        """Return the jobs that the request's caller may see, sorted by name."""
+        return self.job_json.jobs(self.visibility(request))
+
+    def job_body(self, request: web.Request, job: Versioned[Job]) -> bytes:
+        """Return the JSON of a job as the request's caller may see it."""
+        name = job.value.name
+        if not job.value.parents and name not in self.services.mirror.dependents:  # true for most jobs
+            return self.job_json.body(job)
+        return self.job_json.body(job, self.visibility(request).hidden_relatives(name))
+
+    def member(self, request: web.Request) -> Member:
+        """Return the node that the request's path names. Raises Problem 404."""
+        name = request.match_info["node"]
+        for member in self.surroundings(request).members:
+            if member.name == name:
+                return member
+        raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
+
+    def job(self, name: str) -> Versioned[Job]:
+        """Return the job of that name. Raises Problem 404."""
+        job = self.services.mirror.jobs.get(name)
+        if job is None:
+            raise no_job(name)
+        return job

@@ -1,0 +1,230 @@
+"""Reads executions from both places where they can be: those in flight from the store, finished ones from the history.
+
+An execution is written to the history before it is removed from the store. So reading the store first finds them
+all, once this server's copy of the history has caught up."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.api.base.read_barrier import ReadBarrier
+from dkronpy.api.base.responses import invalid
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import Execution, State, parse_execution_id
+from dkronpy.storage.catalog.job_names import DeletedJobs
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.history.contract import History, Query, StoredOutput, decode_cursor, encode_cursor
+from dkronpy.storage.history.rules import deleted, newest_first
+from dkronpy.storage.history.search import EVERYTHING, Criteria, filtered, search
+
+_PATIENCE: Final = 1.0
+"""How many seconds to wait for output that is still being stored."""
+_LOOK_AGAIN: Final = 0.05
+_PAGE: Final = 1000
+"""The most executions to read at a time."""
+_MAX_LOOKUPS: Final = 100
+"""How many finished executions in the store are looked up in the history, so that none is counted twice."""
+
+
+class ExecutionReader:
+    """Reads executions. All methods that read the history may raise HistoryError."""
+
+    def __init__(self, mirror: Mirror, history: History, feed: OutputFeed) -> None:
+        self._mirror = mirror
+        self._history = history
+        self._feed = feed
+        self._barrier = ReadBarrier(mirror, history)
+        self.deleted_jobs = DeletedJobs(mirror)
+
+    async def get(self, key: Key) -> Execution | None:
+        """Return one execution; None if there is none. An execution of a deleted job whose name is in use again is
+        found until it has ended, so that it can be killed."""
+        until = self.deleted_jobs.until.get(key[0])
+        stored = self._mirror.executions.get(key[0], {}).get(key)
+        if stored is None:
+            await self._barrier.wait([key[0]])
+        execution = await self._history.get(*key)
+        if stored is not None:
+            execution = stored.value if execution is None else _newer(stored.value, execution)
+        if execution is not None and execution.state.final and until is not None and deleted(execution, until):
+            return None
+        return execution
+
+    async def find(self, id: str, job: str | None = None, *, jobs: frozenset[str] | None = None) -> list[Execution]:
+        """Return the executions with this id, newest first: of one job, of several, or of all. The id may also be the
+        one that the system that ran them uses."""
+        executions: list[Execution] = []
+        key = _parsed(id)
+        if key is not None and job is not None:
+            execution = await self.get((job, *key))
+            executions = [] if execution is None else [execution]
+        elif key is not None:
+            group, attempt, node = key
+            run, _ = await self.newest(Query(group=group, node=node, jobs=jobs))
+            executions = [execution for execution in run if execution.attempt == attempt]
+        return executions or await self._find_external(id, Query(job=job, jobs=jobs))
+
+    async def _find_external(self, id: str, query: Query) -> list[Execution]:
+        in_flight = [e for e in self._matching(query) if e.reported and e.reported == id]
+        await self._barrier.wait(_jobs_of(query))
+        until = self.deleted_jobs.until
+        return [
+            execution
+            for execution in _merge(in_flight, await self._history.find(id))
+            if _matches(execution, query)
+            and not (execution.job in until and execution.state.final and deleted(execution, until[execution.job]))
+        ]
+
+    async def page(
+        self, query: Query, *, limit: int, cursor: str | None = None, criteria: Criteria = EVERYTHING
+    ) -> tuple[list[Execution], str | None]:
+        """Return up to `limit` executions, newest first, and the cursor of the next page (None: this is the last). With
+        criteria, a page may be shorter although more pages follow.
+
+        Raises Problem 400 for an invalid cursor."""
+        query, criteria = self._without_deleted(query, criteria)
+        in_flight = list(self._matching(query))
+        await self._barrier.wait(_jobs_of(query))
+        try:
+            if cursor is not None:
+                place = decode_cursor(cursor)
+                seen = (-place.group, -place.attempt, place.node, place.job)
+                in_flight = [execution for execution in in_flight if newest_first(execution) > seen]
+            if criteria:
+                in_flight = await filtered(self._history, in_flight, criteria)
+                stored = await search(self._history, query, criteria, limit=limit, cursor=cursor)
+            else:
+                stored = await self._history.query(query, limit=limit, cursor=cursor)
+        except ValueError as error:
+            raise invalid(("cursor", str(error))) from None
+        if stored.cursor is not None:  # later executions belong to the next pages
+            place = decode_cursor(stored.cursor)
+            end = (-place.group, -place.attempt, place.node, place.job)
+            in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
+        merged = _merge(in_flight, stored.executions)
+        page = merged[:limit]
+        return page, encode_cursor(page[-1]) if len(merged) > limit else stored.cursor
+
+    async def newest(self, query: Query, most: int = sys.maxsize) -> tuple[list[Execution], bool]:
+        """Return the newest matching executions, at most `most`, and whether these are all."""
+        executions: list[Execution] = []
+        cursor: str | None = None
+        while len(executions) < most:
+            page, cursor = await self.page(query, limit=min(most - len(executions), _PAGE), cursor=cursor)
+            executions += page
+            if cursor is None:
+                return executions, True
+        return executions, False
+
+    async def count(self, query: Query) -> int:
+        """Return how many executions match."""
+        query, criteria = self._without_deleted(query, EVERYTHING)
+        in_flight = list(self._matching(query))
+        await self._barrier.wait(_jobs_of(query))
+        over = [execution for execution in in_flight if execution.state.final][:_MAX_LOOKUPS]
+        less = sum([await self._history.get(*execution.key) is not None for execution in over])
+        if criteria and (query.states is None or State.SKIPPED in query.states):
+            # Deleting a job cancels its triggers for later times. Their groups are later than the deletion.
+            skipped = msgspec.structs.replace(query, states=frozenset({State.SKIPPED}))
+            records = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
+            less += sum(not criteria.match(execution) for execution in records)
+        return await self._history.count(query) + len(in_flight) - less
+
+    async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, StoredOutput]:
+        """Return the last `tail` bytes of each execution's stored output."""
+        await self.settled(executions)
+        keys = [execution.key for execution in executions if execution.state.ran]
+        return await self._history.outputs(keys, tail=tail) if keys else {}
+
+    async def settled(self, executions: Sequence[Execution]) -> None:
+        """Wait up to a second for the output of runs that have just ended. It is stored shortly after the run's end is
+        known, but users expect the whole output of a run that has ended."""
+        fresh = [
+            e for e in executions if e.state.final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
+        ]
+        await self._barrier.wait(execution.job for execution in executions)
+        if not fresh:
+            return
+        try:
+            async with asyncio.timeout(_PATIENCE):
+                for execution in fresh:
+                    await self._settled(execution)
+        except TimeoutError:
+            return  # the history is unavailable, or the node lost output: return what is stored
+
+    async def _settled(self, execution: Execution) -> None:
+        with self._feed.follow(execution.key) as grown:
+            while (await self._history.output(*execution.key, offset=-1, limit=1)).size < execution.output_size:
+                grown.clear()
+                try:
+                    # Only the leader is notified of new output. Other servers have to poll.
+                    await asyncio.wait_for(grown.wait(), _LOOK_AGAIN)
+                except TimeoutError:
+                    continue
+
+    def _without_deleted(self, query: Query, criteria: Criteria) -> tuple[Query, Criteria]:
+        """Return the query without the runs of deleted jobs whose names are in use again."""
+        deleted_until = self.deleted_jobs.until
+        if query.job is None:
+            among = {name: until for name, until in deleted_until.items() if query.jobs is None or name in query.jobs}
+            return query, msgspec.structs.replace(criteria, deleted=among) if among else criteria
+        if (until := deleted_until.get(query.job)) is None:
+            return query, criteria
+        query = msgspec.structs.replace(query, since=max(query.since or 0, until + 1))
+        return query, msgspec.structs.replace(criteria, deleted={query.job: until})
+
+    def _matching(self, query: Query) -> Iterator[Execution]:
+        in_flight = self._mirror.executions
+        names = _jobs_of(query)
+        for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
+            for stored in runs.values():
+                if _matches(stored.value, query):
+                    yield stored.value
+
+
+def _jobs_of(query: Query) -> Collection[str] | None:
+    """Return the jobs to which a query is limited; None if it covers all jobs."""
+    return query.jobs if query.job is None else (query.job,)
+
+
+def _parsed(id: str) -> tuple[int, int, str] | None:
+    """Return the group, attempt and node in an id; None if it is not one of ours."""
+    try:
+        return parse_execution_id(id)
+    except ValueError:
+        return None
+
+
+def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[Execution]:
+    merged = {execution.key: execution for execution in stored}
+    for execution in in_flight:
+        known = merged.get(execution.key)
+        merged[execution.key] = execution if known is None else _newer(execution, known)
+    return sorted(merged.values(), key=newest_first)
+
+
+def _newer(in_flight: Execution, stored: Execution) -> Execution:
+    """Return the better of an execution's two records. A final state wins over others, a result wins over `lost`, and
+    its details win over their absence."""
+    lacks = not in_flight.state.final or in_flight.state is State.LOST or in_flight == stored.outline
+    if stored.state.final and lacks:
+        return stored
+    return in_flight
+
+
+def _matches(execution: Execution, query: Query) -> bool:
+    return (
+        (query.job is None or execution.job == query.job)
+        and (query.jobs is None or execution.job in query.jobs)
+        and (query.group is None or execution.group == query.group)
+        and (query.states is None or execution.state in query.states)
+        and (query.node is None or execution.node == query.node)
+        and (query.since is None or execution.group >= query.since)
+        and (query.until is None or execution.group <= query.until)
+    )

@@ -1,0 +1,80 @@
+"""The header Idempotency-Key, with which a request can be sent again without a second effect."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import hmac
+import re
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.api.base.access import by, required
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import read_body
+from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.records import Deed
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.writing import KEYED, JobError, KeyedRequest
+
+HEADER: Final = "Idempotency-Key"
+_KEY: Final = re.compile(r"[ -~]{1,255}")
+_Handler = Callable[[web.Request], Awaitable[web.Response]]
+
+
+def once(context: Context, handler: _Handler, again: Callable[[web.Request, Deed], web.Response]) -> _Handler:
+    """Return a handler that carries out each request with a key only once. `again` answers its repetitions.
+
+    The commit that has the handler's effect must name its `Deed`."""
+    receipts = context.services.catalog.receipts
+
+    @functools.wraps(handler)
+    async def handle(request: web.Request) -> web.Response:
+        if HEADER not in request.headers:
+            return await handler(request)
+        keyed = await _keyed(request)
+        if (receipt := await receipts.find(keyed.id)) is None:
+            token = KEYED.set(keyed)
+            try:
+                return await handler(request)
+            except (Problem, SpecError, JobError):  # maybe because the same request has just been carried out
+                if (receipt := await receipts.find(keyed.id)) is None:
+                    raise
+            finally:
+                KEYED.reset(token)
+        if receipt.digest != keyed.digest:
+            message = "was used for another request: send a new key, or the same method, URL and body"
+            raise Problem(422, f"{HEADER} {message}", [(HEADER, message)])
+        response = again(request, receipt.deed)
+        response.headers["Idempotent-Replayed"] = "true"
+        return response
+
+    return handle
+
+
+def gone(what: str) -> Problem:
+    """Return the answer to a repetition if `what` the first answer has shown no longer exists."""
+    return Problem(410, f"the request with this {HEADER} has been carried out, but {what} no longer exists")
+
+
+async def _keyed(request: web.Request) -> KeyedRequest:
+    """Return only digests, because keys, paths and bodies may be secrets. Raises Problem 400 and 413."""
+    key = request.headers[HEADER]
+    if len(key) > 2 and key[0] == key[-1] == '"':
+        key = key[1:-1]
+    if not _KEY.fullmatch(key):
+        raise invalid((HEADER, "must be 1 to 255 printable ASCII characters, such as a UUID"))
+    sender = f"link {request.path}" if required(request) is Need.NOTHING else f"caller {by(request)}"
+    content = _bytes(f"{request.method} {request.raw_path}\n") + await read_body(request)
+    return KeyedRequest((_digest(sender), _digest(key)), hmac.new(key.encode(), content, "sha256").hexdigest()[:32])
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(_bytes(text)).hexdigest()[:32]
+
+
+def _bytes(text: str) -> bytes:
+    return text.encode(errors="surrogatepass")

@@ -1,0 +1,158 @@
+"""Responses: JSON, and problem documents for errors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from http import HTTPStatus
+from typing import Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.writers.external_runs import PingNotFound
+from dkronpy.storage.catalog.writing import (
+    CannotStart,
+    EditConflict,
+    HasDependents,
+    JobError,
+    JobNotFound,
+    NameTaken,
+    NotBroken,
+    Owned,
+    RunsHere,
+    WrongSide,
+)
+from dkronpy.storage.history.contract import HistoryError, HistoryFull, HistoryRejected
+from dkronpy.storage.store.contract import OutcomeUnknown, StoreError, StoreFull, TooLarge
+
+# ---- JSON responses. `?pretty` indents them by four spaces.
+
+encode: Final = msgspec.json.Encoder().encode
+_JSON: Final = {"Content-Type": "application/json; charset=utf-8"}
+
+
+def answer(
+    request: web.Request, body: object, *, status: int = 200, headers: Mapping[str, str] | None = None
+) -> web.Response:
+    """Return a response with `body` as JSON. `body` is a struct or a JSON value."""
+    return answer_bytes(request, encode(body), status=status, headers=headers)
+
+
+def answer_bytes(
+    request: web.Request, body: bytes, *, status: int = 200, headers: Mapping[str, str] | None = None
+) -> web.Response:
+    """Return a response with `body`, which is already encoded as JSON."""
+    if "?" in request.raw_path and "pretty" in request.query:
+        body = msgspec.json.format(body, indent=4)
+    return web.Response(body=body, status=status, headers=_JSON if headers is None else {**_JSON, **headers})
+
+
+# ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.
+
+PROBLEM_JSON: Final = "application/problem+json"
+
+
+class FieldError(msgspec.Struct, frozen=True):
+    """A problem in one field, and how to fix it."""
+
+    field: str
+    """With dots inside nested fields; empty for the whole."""
+    message: str
+
+
+class ProblemShape(msgspec.Struct, frozen=True):
+    """An error, as in RFC 9457."""
+
+    title: str
+    status: int
+    detail: str
+    errors: Sequence[FieldError]
+    type: str = "about:blank"
+
+
+class Problem(Exception):
+    """Raised to respond with an error. `errors` holds (field, message) pairs."""
+
+    def __init__(
+        self,
+        status: int,
+        detail: str,
+        errors: Sequence[tuple[str, str]] = (),
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        super().__init__(detail)
+        self.status = status
+        self.detail = detail
+        self.errors = [FieldError(_printable(field), _printable(message)) for field, message in errors]
+        self.headers = headers
+
+    def response(self) -> web.Response:
+        document = ProblemShape(HTTPStatus(self.status).phrase, self.status, _printable(self.detail), self.errors)
+        return web.Response(
+            body=msgspec.json.encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON
+        )
+
+
+def _printable(text: str) -> str:
+    """Replace lone surrogates, which stand for bytes of a request that are not UTF-8. JSON can't hold them."""
+    return text.encode("utf-8", "replace").decode()
+
+
+def invalid(*errors: tuple[str, str]) -> Problem:
+    """Return a 400 for invalid values, given as (field, message) pairs."""
+    return Problem(400, str(SpecError(list(errors))), errors)
+
+
+def no_job(name: str) -> Problem:
+    return Problem(404, f"there is no job {name[:80]!r}")
+
+
+def no_execution(execution: str, job: str = "") -> Problem:
+    where = f"job {job!r} has" if job else "there is"
+    return Problem(404, f"{where} no execution {execution[:200]!r}")
+
+
+EXPECTED: Final = (Problem, SpecError, JobError, StoreError, HistoryError)
+"""The exceptions that handlers raise on purpose. `problem` turns them into responses."""
+
+
+def problem(error: Exception) -> Problem:
+    """Return the problem to respond with for one of the `EXPECTED` errors."""
+    match error:
+        case Problem():
+            return error
+        case SpecError():
+            return Problem(400, str(error), error.errors)
+        case JobNotFound() | PingNotFound():
+            return Problem(404, str(error))
+        case HasDependents() | NameTaken() | Owned() | RunsHere() | CannotStart() | WrongSide() | NotBroken():
+            return Problem(409, str(error), [(error.field, str(error))])
+        case EditConflict():
+            return Problem(412, str(error))
+        case JobError():
+            return Problem(400, str(error), [(error.field, str(error))])
+        case StoreFull():
+            return Problem(507, f"the store is full and nothing was written: {error}")
+        case HistoryRejected():
+            return Problem(413, f"the run history can't hold this: {error}")
+        case HistoryFull():
+            return Problem(507, f"the run history is full: {error}")
+        case TooLarge():
+            return Problem(413, f"the job is too large to store: {error}")
+        case OutcomeUnknown():
+            return Problem(
+                503,
+                f"the store did not answer, so the change may have been written: read before you retry ({error})",
+            )
+        case StoreError():
+            return Problem(
+                503, f"the store is unavailable and nothing was written: try again ({error})", headers=_RETRY
+            )
+        case HistoryError():
+            return Problem(503, f"the run history is unavailable: try again ({error})", headers=_RETRY)
+        case _:
+            raise TypeError(f"not an expected error: {error!r}")
+
+
+_RETRY: Final = {"Retry-After": "1"}

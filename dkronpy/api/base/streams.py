@@ -1,0 +1,137 @@
+"""Server-sent events: open streams, keep-alives and shutdown."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.api.base.responses import Problem
+
+log = logging.getLogger(__name__)
+
+KEEP_ALIVE: Final = 5.0
+"""After this many seconds without an event, a comment is sent to keep the connection open in clients and proxies. As
+often, the stream checks whether its client may still read it."""
+MAX_STREAMS: Final = 200
+MAX_WAITING: Final = 8 << 20
+"""How many bytes may be queued for a client before it is disconnected."""
+_HEADERS: Final = {"Content-Type": "text/event-stream", "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
+
+
+def sent_event(event: str, data: bytes, id: str) -> bytes:
+    """Return an encoded event. `data` must be a single line, as JSON is."""
+    return b"id: %b\nevent: %b\ndata: %b\n\n" % (id.encode(), event.encode(), data)
+
+
+class Stream:
+    """The response to one client. `put` queues events, and `run` writes them. A client that falls too far behind is
+    disconnected. The stream also ends when `admits` no longer returns true for the request."""
+
+    def __init__(
+        self, request: web.Request, response: web.StreamResponse, admits: Callable[[web.Request], bool]
+    ) -> None:
+        self._request = request
+        self._response = response
+        self._admits = admits
+        self._checked = time.monotonic()
+        self._waiting: list[bytes] = []
+        self._size = 0
+        self._wake = asyncio.Event()
+        self._ended = False
+
+    def put(self, event: bytes) -> None:
+        """Queue an event made by `sent_event`."""
+        if self._ended:
+            return
+        self._waiting.append(event)
+        self._size += len(event)
+        if self._size > MAX_WAITING:
+            log.warning("disconnected a client that reads events too slowly", extra={"peer": self._request.remote})
+            self.end()
+            if self._request.transport is not None:
+                self._request.transport.abort()
+        self._wake.set()
+
+    def end(self) -> None:
+        """End the stream as soon as possible."""
+        self._ended = True
+        self._wake.set()
+
+    async def run(self) -> None:
+        """Write queued events until the stream ends."""
+        while await self.wait(self._wake):
+            chunk = b"".join(self._waiting)
+            self._waiting.clear()
+            self._size = 0
+            await self.write(chunk)
+
+    async def write(self, events: bytes) -> None:
+        """Write events and wait until they are sent. Raises ConnectionResetError if the client has disconnected."""
+        if events:
+            await self._response.write(events)
+
+    async def wait(self, event: asyncio.Event) -> bool:
+        """Wait until `event` is set, at most `KEEP_ALIVE` s, and clear it. Returns False if the stream must end, also
+        because the client may no longer do what it could when it connected."""
+        self._wake = event
+        if not self._ended:
+            try:
+                async with asyncio.timeout(KEEP_ALIVE):
+                    await event.wait()
+            except TimeoutError:
+                await self._response.write(b": keep-alive\n\n")
+        event.clear()
+        return not self._ended and self._is_admitted()
+
+    def _is_admitted(self) -> bool:
+        now = time.monotonic()
+        if now - self._checked < KEEP_ALIVE:
+            return True
+        self._checked = now
+        return self._admits(self._request)
+
+
+class Streams:
+    """All open streams of a node. `admits` says whether the sender of a request may still read its stream, and
+    `add_headers` adds those of every response."""
+
+    def __init__(
+        self, admits: Callable[[web.Request], bool], add_headers: Callable[[web.Request, web.StreamResponse], None]
+    ) -> None:
+        self._admits = admits
+        self._add_headers = add_headers
+        self._open: set[Stream] = set()
+
+    async def begin(self, request: web.Request, response: web.StreamResponse) -> None:
+        """Begin any response that is sent in parts."""
+        self._add_headers(request, response)
+        await response.prepare(request)
+
+    def close(self) -> None:
+        """End every stream."""
+        for stream in self._open:
+            stream.end()
+
+    async def serve(self, request: web.Request, writer: Callable[[Stream], Awaitable[None]]) -> web.StreamResponse:
+        """Stream the events that `writer` writes, until it returns or the client disconnects.
+
+        Raises Problem 503 if too many streams are open."""
+        if len(self._open) >= MAX_STREAMS:
+            raise Problem(503, f"{MAX_STREAMS} event streams are already open: close some of them")
+        response = web.StreamResponse(headers=_HEADERS)
+        stream = Stream(request, response, self._admits)
+        self._open.add(stream)
+        try:
+            await self.begin(request, response)
+            await stream.write(b"retry: 2000\n\n")  # the headers are sent with the first bytes
+            await writer(stream)
+        except ConnectionResetError:
+            log.debug("a client has stopped reading events", extra={"peer": request.remote})
+        finally:
+            self._open.discard(stream)
+        return response

@@ -1,0 +1,1 @@
+"""The routes of the cluster, its nodes and its health."""

@@ -1,0 +1,78 @@
+"""GET /debug/vars: the variables that Dkron publishes by Go's expvar, for the monitors that read them."""
+
+from __future__ import annotations
+
+import gc
+import mmap
+import sys
+from pathlib import Path
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.responses import answer
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+
+
+class MemoryShape(msgspec.Struct, frozen=True):
+    """The memory of the server's process, under the names that Go has for it."""
+
+    Alloc: int
+    """The resident bytes."""
+    HeapAlloc: int
+    """The same."""
+    Sys: int
+    """The same."""
+    NumGC: int
+    """How often garbage was collected."""
+    PauseNs: list[int]
+    """Always empty. Datadog's check fails without it."""
+
+
+class DebugVariablesShape(msgspec.Struct, frozen=True):
+    """What Dkron publishes by Go's expvar."""
+
+    cmdline: list[str]
+    """The program and its command. Options are left out, because they may contain secrets."""
+    cron_entries: dict[str, str]
+    """On the leader, a line about each job that is enabled and has a schedule, by name. Empty on other servers."""
+    memstats: MemoryShape
+    node: str
+    scheduler_started: int
+    """1 on the leader, else 0."""
+
+
+class ExpvarRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._services = context.services
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/debug/vars", self.get)]
+
+    @needs(Need.VIEW_ALL)
+    async def get(self, request: web.Request) -> web.Response:
+        leads = self._services.cluster.leading()
+        jobs = self._context.jobs(request) if leads else []
+        entries = {stored.value.name: line async for stored in unhurried(jobs) if (line := _entry(stored.value))}
+        node = self._services.settings().node_name
+        return answer(request, DebugVariablesShape([sys.argv[0], "agent"], entries, _memory(), node, int(leads)))
+
+
+def _entry(job: Job) -> str:
+    """Return a job's line as Dkron writes it; "" if it is disabled, is a shadow or has no schedule."""
+    schedules = "; ".join(text for text in (job.schedule, *(entry.schedule for entry in job.schedules)) if text)
+    if job.disabled or job.shadow or not schedules:
+        return ""
+    tags = " ".join(f"{key}:{value}" for key, value in sorted(job.tags.items()))
+    return f"Job: {job.name}, scheduled at: {schedules}, tags:map[{tags}]"
+
+
+def _memory() -> MemoryShape:
+    resident = int(Path("/proc/self/statm").read_text().split()[1]) * mmap.PAGESIZE
+    collections = sum(generation["collections"] for generation in gc.get_stats())
+    return MemoryShape(resident, resident, resident, collections, [])

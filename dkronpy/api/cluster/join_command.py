@@ -1,0 +1,252 @@
+"""Composes the command line of a new node from the settings of a server."""
+
+from __future__ import annotations
+
+import base64
+import re
+import secrets
+import shlex
+import socket
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from dkronpy.cluster.config import Address, Backend, Settings
+from dkronpy.cluster.config.keys import Key, ValueKind
+from dkronpy.cluster.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT, etcd_port_for
+from dkronpy.cluster.replication.etcd.versions import INSTALL
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.values.units import format_duration, format_size
+from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE, bound
+
+
+class CommandLineShape(msgspec.Struct, frozen=True):
+    """A command line of `dkron`."""
+
+    environment: dict[str, str]
+    """Variables to set. They hold the cluster's key, because other users can read the arguments of a process."""
+    arguments: list[str]
+    """The words after `dkron`."""
+
+
+class JoinCommandShape(msgspec.Struct, frozen=True):
+    """How to start another node."""
+
+    command: CommandLineShape
+    same_machine: bool
+    """Whether the cluster only listens on loopback, so that the command is for the machine of this server."""
+    notes: list[str]
+    """What else the new node needs, such as passwords and files."""
+    restart: CommandLineShape | msgspec.UnsetType
+    """With `same_machine`: how to start this server again so that other machines can join."""
+
+
+class NoPlace(Exception):
+    """This machine has no free ports for another node."""
+
+
+# ---- Which settings a new node gets. It gets every one that is not listed here, unless it has its default.
+
+_PLACE: Final = frozenset(
+    [
+        *("server", "encrypt", "data-dir", "bind-addr", "advertise-addr", "advertise-rpc-port"),
+        *("join", "retry-join", "bootstrap-expect"),
+    ]
+)
+"""Settings that are worked out for each command line."""
+_OWN: Final = frozenset(
+    [
+        *("node-name", "tags", "region", "datacenter", "http-addr", "rpc-port", "etcd", "etcd-port"),
+        *("job-dir", "job-dir-remove", "trigger-dir", "log-level", "log-format"),
+    ]
+)
+"""Settings that describe one node."""
+_OF_AGENTS: Final = frozenset(
+    [
+        *("profile", "allow-unencrypted", "allow-su", "allow-executors", "allow-commands"),
+        *("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional"),
+    ]
+)
+"""All that a node which only runs jobs gets."""
+_CERTIFICATES: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
+"""Files of which each node has its own."""
+_USER_PASSWORD: Final = re.compile(r"(://[^/:@]*):[^/]*@")
+_SECRET_OPTION: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
+_FILE_OPTION: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
+_LOOPBACK: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
+_TRIES: Final = 100
+
+
+def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinCommandShape:
+    """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` are those of one of the servers,
+    and `key` is the cluster's, in base64, or empty. Raises NoPlace."""
+    same_machine = settings.advertise_addr.loopback
+    names = _OF_AGENTS if agent else KEYS.keys() - _PLACE - _OWN - ({"history"} if settings.history_file else set())
+    shared = _Changed(settings, [name for name in KEYS if name in names])
+    arguments = ["agent", *([] if agent else ["--server"])]
+    for node in nodes:
+        if node.alive and node.tags.get("dkron_server") == "true":
+            arguments += ["--retry-join", str(Address(node.addr, node.port))]
+    if not agent and settings.backend is Backend.EMBEDDED:
+        arguments.append("--bootstrap-expect=2")  # so that it never starts a cluster of its own
+    notes = [*shared.withheld_note()]
+    if same_machine:
+        arguments += _beside(settings, nodes, agent=agent)
+    else:
+        arguments += _elsewhere(settings, agent=agent)
+        notes += [*shared.machine_notes(), *_advice(settings, agent=agent)]
+    if not agent and settings.backend is Backend.EMBEDDED:
+        notes.append(f"Every server, this one too, needs the program etcd: {INSTALL}")
+    if tags := shlex.join(_Changed(settings, ["tags"]).arguments):
+        notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
+    command = CommandLineShape({KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
+    return JoinCommandShape(command, same_machine, notes, _restart(settings, key) if same_machine else msgspec.UNSET)
+
+
+class _Changed:
+    """Those of the named settings that don't have their default."""
+
+    def __init__(self, settings: Settings, names: Sequence[str]) -> None:
+        self.arguments: list[str] = []
+        self._withheld: list[str] = []
+        """The variables of secrets and templates, which don't belong in a command line."""
+        self._files: list[str] = []
+        self._certificates: list[str] = []
+        self._local: list[str] = []
+        """The flags that name a service on loopback."""
+        for name in names:
+            attribute = name.replace("-", "_")
+            field, value = Settings.model_fields[attribute], getattr(settings, attribute)
+            if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
+                continue
+            if (field.repr or name == "history") and KEYS[name].kind is not ValueKind.TEXT:
+                self._add(KEYS[name], value)
+            else:
+                self._withheld.append(KEYS[name].variable)
+
+    def _add(self, key: Key, value: Any) -> None:
+        if value is True:
+            self.arguments.append(f"--{key.flag}")
+            return
+        for text in _texts(key, value):
+            if isinstance(value, Path):
+                (self._certificates if key.name in _CERTIFICATES else self._files).append(text)
+            elif key.name in ("history", "backend-machine"):
+                text = self._public(key, text)
+            self.arguments += [f"--{key.flag}", text]
+
+    def _public(self, key: Key, address: str) -> str:
+        """Return the address of a database or a store without its passwords, and note what it refers to."""
+        without_password = _USER_PASSWORD.sub(r"\1@", address)
+        public = _SECRET_OPTION.sub("", without_password).rstrip("?&")
+        if public != without_password or (public != address and key.name != "history"):
+            self._withheld.append(f"the passwords in --{key.flag}")
+        elif public != address:
+            self._withheld.append(KEYS["history-password"].variable)
+        self._files += _FILE_OPTION.findall(public)
+        if _LOOPBACK.search(public):
+            self._local.append(f"--{key.flag} {public}")
+        return public
+
+    def withheld_note(self) -> Iterator[str]:
+        if self._withheld:
+            yield f"The line has no passwords or templates. Set these as on this server: {', '.join(self._withheld)}"
+
+    def machine_notes(self) -> Iterator[str]:
+        """Yield what another machine needs for these settings."""
+        if self._files:
+            yield f"Copy these files to the new machine: {', '.join(self._files)}"
+        if self._certificates:
+            yield f"It needs certificates and keys of its own in: {', '.join(self._certificates)}"
+        if self._local:
+            yield f"Write addresses that the new machine reaches in place of: {', '.join(self._local)}"
+
+
+def _texts(key: Key, value: Any) -> list[str]:
+    """Return a setting as users write it: one text for each time that its flag is given."""
+    if value is None or value in ((), NO_LIMIT):
+        return ["none"]
+    if key.kind is ValueKind.TAGS:
+        return [f"{name}={text}" for name, text in value.items()]
+    if key.kind in (ValueKind.LIST, ValueKind.LINES):
+        return [str(item) for item in value]
+    if isinstance(value, Path):
+        return [str(value.absolute())]
+    return [{"DURATION": format_duration, "SIZE": format_size}.get(key.about.placeholder, str)(value)]
+
+
+# ---- A node on another machine.
+
+
+def _elsewhere(settings: Settings, *, agent: bool) -> list[str]:
+    """Return where the node listens: at the same ports as this server, for which the firewalls are open."""
+    arguments = ["--bind-addr", str(_everywhere(settings.advertise_addr.host, settings.bind_port or GOSSIP_PORT))]
+    if settings.rpc_port not in (0, RPC_PORT):
+        arguments += ["--rpc-port", str(settings.rpc_port)]
+    http = settings.http_addr if settings.http_addr.loopback else _everywhere(settings.http_host, settings.http_port)
+    if not agent and http != Address("127.0.0.1", HTTP_PORT):
+        arguments += ["--http-addr", str(http)]
+    return arguments
+
+
+def _everywhere(host: str, port: int) -> Address:
+    """Return the address of all interfaces in the family of a host."""
+    return Address(EVERYWHERE if ":" in host else ALL_IPV4, port)
+
+
+def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
+    ports = [f"{settings.bind_port or GOSSIP_PORT} (TCP and UDP)", str(settings.rpc_port or RPC_PORT)]
+    if not agent and settings.backend is Backend.EMBEDDED:
+        ports.append(str(settings.etcd_port))
+    yield f"The machines must reach each other at the ports {', '.join(ports)}."
+    yield "The node takes its machine's name, and keeps its data in ./dkron.data; see --node-name and --data-dir."
+    if not agent and settings.job_dir is not None:
+        yield f"To keep the jobs of {settings.job_dir.absolute()} in sync there too, copy it and add --job-dir."
+
+
+# ---- A cluster that only listens on loopback.
+
+
+def _beside(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list[str]:
+    """Return a name, ports and a data directory that are free on this machine. Raises NoPlace."""
+    taken = {node.name for node in nodes}
+    for number in range(2, _TRIES):
+        name, data_dir = f"{settings.node_name[:120]}-{number}", Path(f"{settings.data_dir.resolve()}-{number}")
+        gossip = Address(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
+        http = Address(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
+        rpc = (settings.rpc_port or RPC_PORT) + number - 1
+        addresses = [gossip, http, Address(gossip.host, rpc), Address(gossip.host, etcd_port_for(rpc))]
+        if name in taken or data_dir.exists() or not all(map(_is_free, addresses)):
+            continue
+        arguments = ["--node-name", name, "--data-dir", str(data_dir), "--bind-addr", str(gossip)]
+        arguments += ["--rpc-port", str(rpc)]
+        # The new node reads the same configuration file as this server, if there is one.
+        if agent:
+            return [*arguments, "--server=false"]
+        if settings.history_file not in (None, settings.data_dir / "history.db"):
+            arguments += ["--history", f"sqlite:{data_dir / 'history.db'}"]
+        return [*arguments, "--http-addr", str(http)]
+    raise NoPlace(f"there are no free ports for another node above those of {settings.node_name}: choose them yourself")
+
+
+def _is_free(address: Address) -> bool:
+    """Whether a node could listen there, by TCP and UDP."""
+    try:
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            bound(address.host, address.port, kind).close()
+    except OSError:
+        return False
+    return address.port <= 65535
+
+
+def _restart(settings: Settings, key: str) -> CommandLineShape:
+    """Return the command line of this server with an address that other machines reach, and with a key."""
+    bind = _everywhere(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
+    arguments = ["agent", "--server", "--bind-addr", str(bind)]
+    arguments += ["--data-dir", str(settings.data_dir.absolute())]
+    arguments += _Changed(settings, [name for name in KEYS if name not in _PLACE]).arguments
+    key = key or base64.b64encode(secrets.token_bytes(32)).decode()
+    return CommandLineShape({KEYS["encrypt"].variable: key}, arguments)

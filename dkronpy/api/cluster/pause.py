@@ -1,0 +1,125 @@
+"""/v1/pause and /v1/unpause: stop all scheduling, resume it, and say which jobs that has cost a run."""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import logging
+from functools import partial
+from typing import Final
+
+from aiohttp import web
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility, by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.shapes import SkippedJobShape, pause_shape
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.outage import Urgency
+from dkronpy.core.model.records import Pause
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.planner.chains import is_urgent
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.values.times import rfc3339
+from dkronpy.storage.catalog.chains import definition
+from dkronpy.storage.history.contract import HistoryError, Query
+
+log = logging.getLogger(__name__)
+
+MAX_REASON: Final = 1000
+"""The most characters in the reason for a pause."""
+MAX_NAMED: Final = 1000
+"""The most skipped jobs in an answer."""
+_RECORDS: Final = 10_000
+"""How many of the newest skipped runs are read."""
+_PATIENCE: Final = 3.0
+"""Seconds that the history has for that."""
+_AT_ONCE: Final = 100
+"""How many schedules are looked at before other tasks get a turn."""
+
+
+class PauseRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._controls = context.services.catalog.controls
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/pause", self.paused),
+            web.post("/v1/pause", self.pause),
+            web.post("/v1/unpause", self.unpause),
+        ]
+
+    @needs(Need.SIGN_IN)
+    async def paused(self, request: web.Request) -> web.Response:
+        return answer(request, pause_shape(self._context.shown_pause, standby=self._context.dormant))
+
+    @needs(Need.ADMIN)
+    async def pause(self, request: web.Request) -> web.Response:
+        reason = (await json_object(request)).get("reason") or ""
+        if not isinstance(reason, str) or len(reason) > MAX_REASON:
+            raise invalid(("reason", f"must be a string of at most {MAX_REASON} characters"))
+        pause = await self._controls.pause(reason=reason, by=by(request))
+        urgent = sum(_is_urgent(stored.value) for stored in self._context.visibility(request).jobs.values())
+        return answer(request, replace(pause_shape(pause), urgent_jobs=urgent or UNSET))
+
+    @needs(Need.ADMIN)
+    async def unpause(self, request: web.Request) -> web.Response:
+        before = self._context.shown_pause
+        pause = await self._controls.unpause(by=by(request))
+        shape = pause_shape(pause)
+        ended_now = pause.until > 0 and pause != before
+        if ended_now and (skipped := await self._skipped(pause, self._context.visibility(request))):
+            worst = heapq.nsmallest(MAX_NAMED, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
+            shape = replace(shape, skipped=worst, skipped_jobs=len(skipped))
+        return answer(request, shape)
+
+    async def _skipped(self, pause: Pause, visibility: Visibility) -> list[SkippedJobShape]:
+        """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
+        a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
+        recorded, exclusions = await self._recorded(pause), self._context.exclusions
+        skipped: list[SkippedJobShape] = []
+        async for stored in unhurried([*visibility.jobs.values()], _AT_ONCE):
+            if not _starts_here(job := stored.value):
+                continue
+            schedule = readable_schedule(job)
+            due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
+            if fires := [fire for fire in (due, recorded.get(job.name)) if fire is not None and fire <= pause.until]:
+                last = schedule is not None and exclusions.next_fire(job, schedule, pause.until) is None
+                skipped.append(SkippedJobShape(job.name, rfc3339(min(fires)), self._counts_as_urgent(job), last))
+        return skipped
+
+    async def _recorded(self, pause: Pause) -> dict[str, int]:
+        """Return each job's first fire (ns) among the newest records of the pause. These also have what no schedule
+        shows: triggers, runs after a parent, and fires from before an edit or a restore."""
+        query = Query(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
+        try:
+            async with asyncio.timeout(_PATIENCE):
+                runs, _ = await self._context.executions.newest(query, _RECORDS)
+        except (HistoryError, TimeoutError) as error:
+            log.warning("can't read what the pause has skipped, so only the schedules count: %r", error)
+            return {}
+        jobs, exclusions = self._mirror.jobs, self._context.exclusions
+        return {
+            run.job: run.fire
+            async for run in unhurried(runs)
+            if run.reason == Reason.PAUSED and max(run.decided, run.finished or 0) >= pause.since
+            if run.job in jobs and exclusions.at(jobs[run.job].value, run.fire) is None
+        }
+
+    def _counts_as_urgent(self, job: Job) -> bool:
+        return is_urgent(job, partial(definition, self._mirror), self._mirror.dependents)
+
+
+def _starts_here(job: Job) -> bool:
+    return not (job.disabled or job.shadow or job.external)
+
+
+def _is_urgent(job: Job) -> bool:
+    return job.notify.level is Urgency.URGENT and _starts_here(job)

@@ -1,0 +1,110 @@
+"""The servers that keep an embedded store, and the removal of nodes that are gone."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context, Services
+from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.shapes import Timestamp, time_or_null
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.cluster.replication.files import ReplicationError, Seat
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.nodes.member import MemberStatus
+
+
+class StoreMemberShape(msgspec.Struct, frozen=True):
+    """A server that keeps the store in its etcd. What only a running one can say is null for the others."""
+
+    node: str
+    state: Literal["leader", "follower", "joining", "unavailable"]
+    """`leader` is etcd's leader, which need not be the cluster's."""
+    url: str
+    """Where the other members reach its etcd."""
+    version: str | None
+    size: int | None
+    """The bytes in its file, which count towards `etcd-quota`."""
+    snapshot_at: Timestamp | None
+    problem: str
+    """Why it is unavailable or unhealthy; empty if it is neither."""
+    revision: int | None
+    """How many changes its etcd has. Without a majority, the server with the highest number is the best to recover."""
+    decided_until: Timestamp | None
+    """Its data has the leader's decisions about all fires up to this time."""
+
+
+class ClusterStoreShape(msgspec.Struct, frozen=True):
+    """The cluster's store, as this server sees it."""
+
+    backend: str
+    members: list[StoreMemberShape]
+    """Empty for an outside store, and for a single server, which uses SQLite."""
+    tolerates: int | None
+    """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
+    `problem` are not counted on."""
+    recoveries: int
+    """How often the cluster was recovered or restored."""
+
+
+class ServerRoutes:
+    def __init__(self, context: Context) -> None:
+        self._services = context.services
+        self._cluster = context.services.cluster
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/store", self.store), web.delete("/v1/nodes/{node}", self.remove)]
+
+    @needs(Need.VIEW_ALL)
+    async def store(self, request: web.Request) -> web.Response:
+        return answer(request, store_shape(self._services))
+
+    @needs(Need.ADMIN)
+    async def remove(self, request: web.Request) -> web.Response:
+        name = request.match_info["node"]
+        member = next((member for member in self._cluster.members() if member.name == name), None)
+        if member is not None and member.status is MemberStatus.ALIVE:
+            raise Problem(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
+        if member is None and name not in [seat.name for seat in self._cluster.store_members()[0].seats]:
+            raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
+        try:
+            await self._cluster.remove(name)
+        except ReplicationError as error:
+            raise Problem(409, str(error)) from error
+        self._services.catalog.auditor.note(by(request), Action.DELETED, ObjectKind.NODE, name)
+        return web.Response(status=204)
+
+
+def store_shape(services: Services) -> ClusterStoreShape:
+    """Return the store as this server sees it."""
+    membership, view = services.cluster.store_members()
+    backend = str(services.settings().backend)
+    if view is None:
+        return ClusterStoreShape(backend, [], None, 0)
+    shapes = [_shape(seat, view) for seat in sorted(membership.seats, key=lambda seat: seat.name)]
+    return ClusterStoreShape(backend, shapes, view.tolerates, membership.generation)
+
+
+def _shape(seat: Seat, view: ClusterView) -> StoreMemberShape:
+    server = next((member for member in view.members if member.name == seat.name), None)
+    etcd = None if server is None else server.etcd
+    progress = None if server is None else server.progress
+    if etcd is not None and etcd.quorum:
+        state = "leader" if etcd.leads else "follower"
+    else:
+        state = "unavailable" if seat.voter else "joining"
+    return StoreMemberShape(
+        seat.name,
+        state,
+        seat.url,
+        None if etcd is None else etcd.version,
+        None if etcd is None else etcd.size,
+        None if server is None else time_or_null(server.snapshot),
+        view.trouble_of(seat.name),
+        None if progress is None else progress.revision,
+        None if progress is None else time_or_null(progress.decided),
+    )

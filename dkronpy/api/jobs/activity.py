@@ -1,0 +1,247 @@
+"""The routes that say who did what: in the cluster, and to a job."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Annotated, Any, Final, Literal
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import integer, switch, time
+from dkronpy.api.base.responses import answer, invalid, no_job
+from dkronpy.api.base.shapes import Timestamp, one_of
+from dkronpy.api.jobs.job_values import with_job_values, writes_job
+from dkronpy.core.model.auth.activity import OF_JOBS, Action, AuditEntry, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.values.times import rfc3339
+from dkronpy.storage.catalog.job_names import job_name
+from dkronpy.storage.history.contract import AuditQuery, Found
+
+# ---- GET /v1/activity: who did or tried what, newest first. Reads the store and the history.
+
+DEFAULT_LIMIT: Final = 100
+MAX_LIMIT: Final = 1000
+_PARTS: Final = 10
+"""How many times `MAX_LIMIT` acts one request examines for a caller who sees only some."""
+_CURSOR: Final = re.compile(r"\d{20}-[0-9a-f]{6}", re.ASCII)
+_READERS: Final[dict[str, Need]] = {
+    ObjectKind.TOKEN: Need.ADMIN,
+    ObjectKind.SESSION: Need.ADMIN,
+    ObjectKind.SECRET: Need.EDIT,
+}
+"""What it takes to read those objects that not everybody who sees an act may read."""
+
+
+class DifferenceShape(msgspec.Struct, frozen=True):
+    """The values of a field before and after a change."""
+
+    old: Any
+    new: Any
+
+
+class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
+    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what."""
+
+    id: str
+    at: Timestamp
+    by: str
+    """A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is
+    not known."""
+    action: Annotated[str, one_of(*Action, title="Action")]
+    kind: Annotated[str, one_of(*ObjectKind, title="ObjectKind")]
+    name: str
+    """Runs, links, pings, backfills and the silences of one job have the name of their job. Other silences, the
+    scheduling, the settings and the keyring have none."""
+    run_id: str
+    """The run that was started or ended; otherwise empty."""
+    execution: str
+    """The execution that was ended; otherwise empty."""
+    detail: str
+    """A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was
+    refused."""
+    origin: str = msgspec.field(name="from")
+    """The address that the request came from. Empty if a node acted by itself."""
+    allowed: bool
+    """False if the request was refused."""
+    count: int
+    """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
+    minutes."""
+    changes: dict[str, DifferenceShape]
+    """The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***`
+    for a secret. Empty if the caller may not read the object. Jobs only have them with `job_values`."""
+    cut: bool
+    """Whether values were too large, so that they are shortened or left out."""
+
+
+class ActivityRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._jobs = context.services.catalog.jobs
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/activity", self.all)]
+
+    @needs(Need.VIEW)
+    async def all(self, request: web.Request) -> web.Response:
+        limit = integer(request, "limit", DEFAULT_LIMIT, least=1, most=MAX_LIMIT)
+        visibility, job_values = self._context.visibility(request), switch(request, "job_values")
+        acts, cursor = await self._page(self._query(request), visibility, limit)
+        if job_values:
+            acts = await self._with_job_values(acts, visibility)
+        shapes = [act_shape(id, act, values=sees_values(visibility, act)) for id, act in acts]
+        return answer(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
+
+    async def _with_job_values(self, acts: Sequence[Found], visibility: Visibility) -> list[Found]:
+        names = {act.name for _, act in acts if writes_job(act)}
+        edits = {name: visibility.edits(await self._jobs.edits(name)) for name in names}
+        return [(id, with_job_values(act, edits[act.name]) if writes_job(act) else act) for id, act in acts]
+
+    def _query(self, request: web.Request) -> AuditQuery:
+        """Raises Problem 400."""
+        since, until = time(request, "since", None), time(request, "until", None)
+        cursor = request.query.get("cursor", "")
+        if cursor and not _CURSOR.fullmatch(cursor):
+            raise invalid(("cursor", "must be the X-Next-Cursor of an answer, unchanged"))
+        ends = [end for end in (cursor, "" if until is None else first_id(until + 1)) if end]
+        name = request.query.get("name", "")
+        return AuditQuery(
+            by=request.query.get("by", ""),
+            action=_choice(request, "action", Action),
+            kind=_choice(request, "kind", ObjectKind),
+            names=frozenset({name, job_name(self._mirror, name)} if name else ()),
+            origin=request.query.get("from", ""),
+            allowed=switch(request, "allowed"),
+            since="" if since is None else first_id(since),
+            before=min(ends, default=""),
+        )
+
+    async def _page(self, query: AuditQuery, visibility: Visibility, limit: int) -> tuple[list[Found], str]:
+        """Return the newest acts that the caller may see, at most `limit`, and a cursor if there may be more."""
+        size = limit + 1 if visibility.unlimited else max(limit + 1, MAX_LIMIT)
+        page: list[Found] = []
+        for _ in range(_PARTS):
+            part = await newest_acts(self._context, query, size)
+            page += [(id, act) for id, act in part if sees_act(visibility, act)]
+            if len(page) > limit:
+                return page[:limit], page[limit - 1][0]
+            if len(part) < size:
+                return page, ""
+            query = msgspec.structs.replace(query, before=part[-1][0])
+        return page, query.before
+
+
+async def newest_acts(context: Context, query: AuditQuery, limit: int) -> list[Found]:
+    services = context.services
+    # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
+    entries = {id: stored.value for id, stored in services.mirror.activity.items() if query.matches(id, stored.value)}
+    if (archive := services.history.acts) is not None:
+        entries = {**dict(await archive.newest(query, limit)), **entries}
+    return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
+
+
+def sees_act(visibility: Visibility, act: AuditEntry) -> bool:
+    """Whether a caller may know about an act: those on shared things are for callers who see all jobs."""
+    return visibility.unlimited or (act.kind in OF_JOBS and act.name != "" and visibility.sees(act.name))
+
+
+def sees_values(visibility: Visibility, act: AuditEntry) -> bool:
+    """Whether a caller who sees an act may also read its object."""
+    return act.kind not in _READERS or visibility.access.allows(_READERS[act.kind], act.name)
+
+
+def first_id(at: int) -> str:
+    """Return what sorts before the ids of all acts at this time (ns) and later."""
+    return f"{min(max(at, 0), 10**20 - 1):020d}"
+
+
+def act_shape(id: str, act: AuditEntry, *, values: bool = True) -> AuditEntryShape:
+    return AuditEntryShape(
+        id=id,
+        at=rfc3339(act.at),
+        by=act.by,
+        action=act.action,
+        kind=act.kind,
+        name=act.name,
+        run_id=act.run.partition("-")[0],
+        execution=act.run if "-" in act.run else "",
+        detail=act.detail,
+        origin=act.origin,
+        allowed=act.allowed,
+        count=act.count,
+        changes={one.field: DifferenceShape(one.old, one.new) for one in act.changes if values},
+        cut=act.cut and values,
+    )
+
+
+def _choice(request: web.Request, name: str, choices: type[StrEnum]) -> str:
+    value = request.query.get(name, "")
+    if value and value not in tuple(choices):  # before Python 3.12, classes can't tell
+        raise invalid((name, f"must be one of {', '.join(choices)}, not {value[:40]!r}"))
+    return value
+
+
+# ---- GET /v1/jobs/{job}/changes: who changed a job's definition, when and how.
+
+
+class ChangeShape(msgspec.Struct, frozen=True):
+    """One change of a job's definition."""
+
+    at: Timestamp
+    by: str
+    action: Literal["created", "changed", "deleted"]
+    changes: dict[str, DifferenceShape]
+    """The fields that differ from the previous definition."""
+    job: dict[str, Any] | None
+    """The definition after the change; null if the job was deleted."""
+
+
+class ChangeRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/jobs/{job}/changes", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        """Return the changes, newest first. Those of a deleted job remain available until the leader deletes them."""
+        name = request.match_info["job"]
+        edits = self._context.visibility(request).edits(await self._context.services.catalog.jobs.edits(name))
+        if not edits:
+            raise no_job(name)
+        return answer(request, changes(edits))
+
+
+def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
+    """Return what each edit changed, newest first; `edits` are oldest first. The revisions inside a switch between
+    two schedulers are left out, so that it shows as one change."""
+    shapes: list[ChangeShape] = []
+    before: dict[str, Any] | None = None
+    old: Job | None = None
+    for edit in edits:
+        if edit.job is not None and edit.job.handover is not None:
+            continue
+        after = None if edit.job is None else edit.job.document()
+        if before is None and after is None:
+            continue
+        differences: dict[str, DifferenceShape] = {}
+        if edit.job is None:
+            action = "deleted"
+        elif before is None:
+            action = "created"
+        else:
+            action = "changed"
+            compared = edit.job.document(old)
+            differences = {
+                field: DifferenceShape(before[field], new) for field, new in compared.items() if before[field] != new
+            }
+        shapes.append(ChangeShape(rfc3339(edit.since), edit.by, action, differences, after))
+        before, old = after, edit.job
+    return shapes[::-1]

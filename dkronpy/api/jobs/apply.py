@@ -1,0 +1,309 @@
+"""POST /v1/apply: checks many jobs, and creates or changes those that differ."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Container, Mapping, Sequence, Set
+from dataclasses import dataclass
+from functools import partial
+from operator import attrgetter
+from typing import Any, Final, Literal, NamedTuple
+
+import msgspec
+from aiohttp import web
+from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility, by, caller, forbidden, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import decode, present, read_body
+from dkronpy.api.base.responses import FieldError, encode, problem
+from dkronpy.api.base.shapes import JOB_FIELDS
+from dkronpy.api.jobs.placement import refusal_warnings
+from dkronpy.api.jobs.schedules import FireShape, next_fires
+from dkronpy.api.jobs.secrets import check_covered
+from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import TIMING, Job
+from dkronpy.core.model.requests import ApplyRequest
+from dkronpy.core.model.unknown_fields import unknown_fields
+from dkronpy.core.planner.timing.calendars import prepared
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.values.document import differences
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.writing import EditConflict, JobError, Owned
+from dkronpy.storage.store.contract import StoreError
+
+_AT_ONCE: Final = 25
+"""How many jobs are checked before other tasks get a turn. That takes some milliseconds."""
+_SHOWN_FIRES: Final = 3
+"""How many fires of the old and the new schedule a dry run returns."""
+_DEFAULTS: Final = Job(name="").document()
+_timing_fields: Final = attrgetter(*TIMING)
+_Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
+
+
+class FieldChangeShape(msgspec.Struct, frozen=True):
+    """A field that differs."""
+
+    field: str
+    """With dots inside nested fields."""
+    old: Any
+    """Any JSON value, or null."""
+    new: Any
+    """Any JSON value, or null."""
+
+
+class AppliedShape(msgspec.Struct, frozen=True):
+    """What `apply` did with a job, or would do."""
+
+    kind: Literal["job"]
+    name: str
+    action: _Action
+    """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
+    it comes from a directory. `failed`: the store is unavailable, so try again."""
+    changes: list[FieldChangeShape]
+    """The fields that differ, or those of a new job that are not the default."""
+    fires: dict[str, list[FireShape]] | UnsetType
+    """The next fires of the `old` and the `new` schedule, if a dry run finds that it would change."""
+    problem: str | UnsetType
+    """Why the job was not written."""
+    warnings: list[FieldError] | UnsetType
+    """Likely mistakes in the job, each with the fix."""
+
+
+@dataclass(slots=True)
+class _Plan:
+    """What happens to one job. `held` is the stored job."""
+
+    job: Job
+    held: Versioned[Job] | None
+    warnings: list[FieldError]
+    action: _Action
+    problem: str = ""
+    forbidden: bool = False
+    """Whether it is refused because of the caller's roles."""
+
+
+class ApplyRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._jobs = context.services.catalog.jobs
+        self._auditor = context.services.catalog.auditor
+        self._now = context.services.now
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/apply", self.apply)]
+
+    @needs(Need.VIEW)
+    async def apply(self, request: web.Request) -> web.StreamResponse:
+        """Check all jobs, then write those that differ, parents before their dependents.
+
+        The response has an object for each job. It is sent in parts while the jobs are written, so that clients and
+        proxies don't give up waiting."""
+        body = decode(await read_body(request.clone(client_max_size=MAX_BODY)))
+        if unknown := unknown_fields(ApplyRequest, body):
+            raise SpecError(unknown)
+        wanted = validated(ApplyRequest, body)
+        if not (wanted.dry_run or caller(request).access.allows(Need.EDIT)):
+            raise forbidden(Need.EDIT)
+        need = Need.VIEW if wanted.dry_run else Need.EDIT
+        for name in wanted.secrets:
+            check_covered(request, name, need)
+        secrets = self._context.usable_secrets(request, need).union(wanted.secrets)
+        visibility = self._context.visibility(request)
+        calendars = self._context.calendars.keys() | wanted.calendars.keys()
+        channels = self._context.surroundings_of(visibility).possible_channels(
+            {*self._context.channels, *wanted.channels}
+        )
+        checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
+        plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}
+        # Other dry runs count, because commands begin with one and end if it fails.
+        if not (wanted.dry_run and present(request, "preview")):
+            for name in (name for name, plan in plans.items() if plan.forbidden):
+                self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
+        exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
+        response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
+        await self._context.streams.begin(request, response)
+        before, failure = b"[", ""
+        for names in parts:
+            part = [plans[name] for name in names]
+            if exclusions is None:
+                failure = await self._write(part, by(request), failure)
+            rows = [encode(self._row(plan, exclusions)) for plan in part]
+            await response.write(before + b",".join(rows))
+            before = b","
+            await asyncio.sleep(0)
+        await response.write(b"]" if parts else b"[]")
+        return response
+
+    def _plan(
+        self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], visibility: Visibility
+    ) -> _Plan:
+        """Return what to do with a job. `current` is the stored job, if the caller may see it. A caller who may write
+        no jobs at all learns what the change would do for somebody who may."""
+        action, why = _action(job, current)
+        stored = self._mirror.jobs.get(job.name)
+        if action != "unchanged" and visibility.access.allows(Need.EDIT):
+            errors = self._context.surroundings_of(visibility).refusals(None if stored is None else stored.value, job)
+            if errors:
+                return _Plan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
+        return _Plan(job, current, warnings, action, why)
+
+    async def _write(self, plans: Sequence[_Plan], who: str, failure: str) -> str:
+        """Write the jobs that differ, unless an earlier write failed because the store is unavailable. Return why it is
+        unavailable."""
+        different = [plan for plan in plans if plan.action in ("created", "changed")]
+        if failure:
+            for plan in different:
+                plan.action, plan.problem = "failed", failure
+        else:
+            await asyncio.gather(*(self._put(plan, who) for plan in different))
+        return next((plan.problem for plan in different if plan.action == "failed"), failure)
+
+    async def _put(self, plan: _Plan, who: str) -> None:
+        try:
+            await self._jobs.put(plan.job, by=who, expect=0 if plan.held is None else plan.held.revision)
+        except EditConflict:
+            plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
+        except (JobError, StoreError) as error:
+            refusal = problem(error)
+            plan.action = "failed" if refusal.status == 503 else "refused"
+            plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
+
+    def _row(self, plan: _Plan, exclusions: Exclusions | None) -> AppliedShape:
+        """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
+        changes."""
+        name, old = plan.job.name, None if plan.held is None else plan.held.value
+        changes: list[FieldChangeShape] = []
+        if plan.action != "unchanged":
+            before = None if old is None else old.document()
+            different = differences(before, plan.job.document(old), {**_DEFAULTS, "name": name})
+            changes = [FieldChangeShape(**change) for change in different]
+        fires: dict[str, list[FireShape]] | UnsetType = UNSET
+        if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
+            versions = (("old", old, self._context.exclusions), ("new", plan.job, exclusions))
+            fires = {
+                key: next_fires(known, job, schedule, self._now(), _SHOWN_FIRES)
+                for key, job, known in versions
+                if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
+            }
+        return AppliedShape("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
+
+
+class RequestedJob(NamedTuple):
+    """A job of a request, the stored job of that name if the caller may see it, and warnings."""
+
+    job: Job
+    stored: Versioned[Job] | None
+    warnings: list[FieldError]
+
+
+async def checked_jobs(
+    context: Context,
+    visibility: Visibility,
+    given: Sequence[object],
+    calendars: Set[str],
+    channels: Container[str] | None = None,
+    secrets: Set[str] | None = None,
+) -> tuple[dict[str, RequestedJob], list[list[str]]]:
+    """Return the `jobs` of a request by name, and the names in the order of `batches`. The jobs may only name these
+    `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
+    now, members = context.services.now(), context.services.cluster.members
+    check = partial(checked_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
+    refused = refusal_warnings(context.services)
+    checked: dict[str, RequestedJob] = {}
+    places: dict[str, int] = {}
+    errors: list[tuple[str, str]] = []
+    async for index, data in unhurried(enumerate(given), _AT_ONCE):
+        name = name_in(data) or ""
+        if name and name in places:
+            errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
+            continue
+        places[name] = index
+        stored = visibility.jobs.get(name)
+        try:
+            job, warnings = _checked(data, stored, check)
+            checked[name] = RequestedJob(job, stored, [*warnings, *(FieldError(*each) for each in refused(job))])
+        except SpecError as error:
+            errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
+        if len(errors) >= MAX_ERRORS:
+            raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
+    jobs = {name: each.job for name, each in checked.items()}
+    try:
+        parts = batches(
+            jobs, context.services.mirror, lambda name: f"jobs.{places[name]}", places, visibility.sees_parent
+        )
+    except SpecError as error:
+        raise SpecError(errors + error.errors) from None
+    if errors:
+        raise SpecError(errors)
+    return checked, parts
+
+
+async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Exclusions:
+    """Return what would be excluded after these `calendars` of a request are written. Raises SpecError."""
+    records = dict(context.exclusions.records)
+    for name, data in calendars.items():
+        try:
+            calendar = validated(Calendar, with_offsets(data))
+            calendar = await asyncio.to_thread(prepared, calendar, context.services.now())  # large ones take a while
+        except ScheduleError as error:
+            raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
+        except SpecError as error:
+            raise SpecError([(f"calendars.{name}.{field}", message) for field, message in error.errors]) from None
+        if name not in records or records[name].calendar != calendar:
+            records[name] = CalendarRecord((CalendarRevision(0, calendar=calendar),))
+    return Exclusions(records)
+
+
+def _checked(data: object, stored: Versioned[Job] | None, check: Callable[..., Job]) -> tuple[Job, list[FieldError]]:
+    """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
+    unknown fields.
+
+    An unknown option that the stored job has, too, is only a warning: earlier versions ignored it."""
+    old = None if stored is None else stored.value
+    unknown = unknown_fields(Job, data, JOB_FIELDS)
+    kept = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
+    errors = [found for found in unknown if found not in kept]
+    fields = {field for field, _ in errors}
+    try:
+        job = check(data, old=old)
+    except SpecError as error:
+        raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
+    if errors:
+        raise SpecError(errors)
+    return job, [FieldError(field, message) for field, message in (*kept, *warnings_of(job))]
+
+
+def _has_option(job: Job, path: str) -> bool:
+    """Whether the job has this option of its executor or of a processor."""
+    table, _, option = path.partition(".")
+    if table == "processors":
+        processor, _, option = option.partition(".")
+        return option in job.processors.get(processor, {})
+    return table == "executor_config" and option in job.executor_config
+
+
+def _action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
+    """Return what to do with a job, and why it can't be done."""
+    if stored is None:
+        return "created", ""
+    old = stored.value
+    kept = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
+    if kept == old or job.document(old) == old.document():
+        return "unchanged", ""
+    return ("refused", str(Owned.job(old))) if old.source else ("changed", "")
+
+
+def _timing(job: Job) -> tuple[object, ...]:
+    """Return what decides when a job fires. Empty if it only runs after its parents, or not at all."""
+    return () if job.parents or job.disabled else _timing_fields(job)

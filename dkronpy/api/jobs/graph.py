@@ -1,0 +1,151 @@
+"""/v1/graph and /v1/jobs/{job}/graph: which jobs run after which, and which parents have already met their
+condition."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from typing import Final
+
+import msgspec
+from aiohttp import web
+from msgspec import UNSET, UnsetType
+
+from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import CheckResult, ParentRunShape, parent_runs
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.dependency import Dependency, Outcome, Require
+from dkronpy.core.model.job import Job, JobState, JobStatus
+from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.values.units import format_duration
+from dkronpy.storage.catalog.chains import blockers
+from dkronpy.storage.catalog.job_names import open_runs, state_of
+
+_OUTCOMES: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
+
+
+class GraphParentShape(msgspec.Struct, frozen=True):
+    """A parent and its required outcome."""
+
+    job: str
+    on: Outcome
+    exists: bool
+    """False if the job has been deleted."""
+    met: list[ParentRunShape]
+    """Runs that wait for the other parents."""
+
+
+class GraphJobShape(msgspec.Struct, frozen=True):
+    """A job that has parents or dependents. `require` and `window` are null if it has no parents."""
+
+    name: str
+    status: JobStatus
+    disabled: bool
+    running: int
+    """Executions that have not ended."""
+    parents: list[GraphParentShape]
+    require: Require | None
+    window: str | None
+    children: list[str]
+    shadow: bool
+    blocked_by: list[str]
+    """The broken ancestors that keep it from running."""
+    check: CheckResult | UnsetType = UNSET
+    """Not sent: the job itself has it."""
+
+
+class GraphShape(msgspec.Struct, frozen=True):
+    """Jobs that run after each other, sorted by name."""
+
+    jobs: list[GraphJobShape]
+
+
+class GraphRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/graph", self.all), web.get("/v1/jobs/{job}/graph", self.around)]
+
+    @needs(Need.VIEW)
+    async def all(self, request: web.Request) -> web.Response:
+        """Return all jobs that have parents or dependents."""
+        visibility = self._context.visibility(request)
+        jobs = (
+            name
+            for name, stored in visibility.jobs.items()
+            if stored.value.dependency is not None or self._children(name, visibility)
+        )
+        return answer(request, self._graph(jobs, visibility))
+
+    @needs(Need.VIEW)
+    async def around(self, request: web.Request) -> web.Response:
+        """Return the job with all its direct and indirect parents and dependents."""
+        name = request.match_info["job"]
+        self._context.job(name)
+        visibility = self._context.visibility(request)
+        jobs = visibility.jobs
+        above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())
+        below = _reached(name, lambda job: self._children(job, visibility))
+        return answer(request, self._graph((job for job in above | below if job in jobs), visibility))
+
+    def _children(self, name: str, visibility: Visibility) -> set[str]:
+        """Return the job's dependents that the caller may see."""
+        return self._mirror.dependents.get(name, set()) - visibility.hidden_relatives(name)
+
+    def _graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
+        now = self._context.services.now()
+        return GraphShape([self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
+
+    def _node(self, job: Job, now: int, visibility: Visibility) -> GraphJobShape:
+        mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
+        parents = () if dependency is None else dependency.parents
+        return GraphJobShape(
+            name=job.name,
+            status=state.status,
+            disabled=job.disabled,
+            running=sum(1 for _ in open_runs(mirror, job.name)),
+            parents=[
+                GraphParentShape(
+                    parent.job,
+                    parent.on,
+                    parent.job in mirror.jobs,
+                    parent_runs(run for run in counting(job, state, now) if run.job == parent.job),
+                )
+                for parent in parents
+            ],
+            require=None if dependency is None else dependency.require,
+            window=None if dependency is None else format_duration(dependency.window),
+            children=sorted(self._children(job.name, visibility)),
+            shadow=job.shadow,
+            blocked_by=sorted(filter(visibility.sees, blockers(mirror, job))),
+        )
+
+
+def _reached(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
+    """Return the job and all jobs that can be reached from it."""
+    reached, wave = {name}, [name]
+    for job in wave:
+        new = [other for other in neighbours(job) if other not in reached]
+        reached.update(new)
+        wave += new
+    return reached
+
+
+def counting(job: Job, state: JobState, now: int) -> list[ParentRun]:
+    """Return the parents' runs that still count and wait for other parents."""
+    dependency = job.dependency
+    if dependency is None or dependency.alone:
+        return []
+    return [run for run in state.met if run.at >= now - dependency.window and run.job in dependency.names]
+
+
+def follows(dependency: Dependency) -> str:
+    """Describe in plain English what a job runs after."""
+    parts = [f"{_OUTCOMES[parent.on]} of {parent.job}" for parent in dependency.parents]
+    if dependency.alone:
+        return " or ".join(f"every {part}" for part in parts)
+    parts = [f"a {part}" for part in parts]
+    return f"{', '.join(parts[:-1])} and {parts[-1]} that end within {format_duration(dependency.window)} of each other"

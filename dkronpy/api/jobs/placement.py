@@ -1,0 +1,34 @@
+"""Where jobs would run now, as far as this server knows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from dkronpy.api.base.context import Services
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.explanation import as_error
+from dkronpy.core.planner.missing_nodes import lacking
+from dkronpy.core.planner.placement.targeting import Candidates
+
+
+def candidates_of(services: Services) -> Candidates:
+    """Return the nodes to pick from. Those that are alive count as being in session with the leader."""
+    members = services.cluster.members()
+    return Candidates(members, services.mirror.drains, [member.name for member in members if member.alive])
+
+
+def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
+    """Return a function that warns, as (field, message), if the nodes' limits leave none for a job."""
+    if not services.mirror.table(services.mirror.keys.node_limits):
+        return lambda _job: []
+    candidates = candidates_of(services)
+
+    def warnings(job: Job) -> list[tuple[str, str]]:
+        if job.external:
+            return []
+        fit = candidates.of(job)
+        if fit.alive or fit.absent or not fit.refusing or (obstacle := lacking(job, fit.refusing)) is None:
+            return []
+        return [("tags", f"{as_error(obstacle)}. Change the job or that setting, or choose other nodes")]
+
+    return warnings

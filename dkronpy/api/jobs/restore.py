@@ -1,0 +1,198 @@
+"""POST /v1/restore: stores the jobs of a backup, which has the format of Dkron's `GET /v1/jobs`."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final, cast
+
+from aiohttp import BodyPartReader, web
+from aiohttp.http_exceptions import HttpProcessingError
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import decode, present, read_body
+from dkronpy.api.base.responses import Problem, answer, encode, invalid
+from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, names_shadow
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.requests import parse_counters
+from dkronpy.core.planner.counters import restored
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.mirror import Change, Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+from dkronpy.storage.catalog.writing import Owned, first_names
+
+log = logging.getLogger(__name__)
+
+# ---- Which jobs of a backup can be stored.
+
+
+class JobBackup:
+    """Sorts the items of a backup into `jobs`, with their `counters`, and those that are `refused`. For `members`,
+    see `checked_job`."""
+
+    def __init__(
+        self, items: Iterable[object], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple
+    ) -> None:
+        self._members = members
+        self._keep_shadow: set[str] = set()
+        self.jobs: dict[str, Job] = {}
+        self.counters: dict[str, JobState] = {}
+        self.refused: list[tuple[str, SpecError | Owned]] = []
+        """The name of each item, or its place if it has none, and what is wrong with it."""
+        for index, item in enumerate(items):
+            try:
+                self._add(item, mirror)
+            except (SpecError, Owned) as error:
+                self.refused.append(((name_in(item) or f"[{index}]")[:64], error))
+        self._batches = self._in_order(mirror)
+
+    def _add(self, item: object, mirror: Mirror) -> None:
+        stored = mirror.jobs.get(name_in(item) or "")
+        old = None if stored is None else stored.value
+        # `@at` may be in the past, because the backup may contain jobs that have already fired.
+        job, counters = checked_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
+        if job.name in self.jobs:
+            raise SpecError([("name", "appears twice in the backup")])
+        if (stored := mirror.jobs.get(job.name)) is not None and stored.value.source:
+            raise Owned.job(stored.value)
+        self.jobs[job.name], self.counters[job.name] = job, counters
+        if not names_shadow(item):
+            self._keep_shadow.add(job.name)
+
+    def _in_order(self, mirror: Mirror) -> list[list[str]]:
+        """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
+        while True:
+            try:
+                return batches(self.jobs, mirror)
+            except SpecError as error:
+                for place, message in error.errors:
+                    name, _, field = place.rpartition(".")
+                    if self.jobs.pop(name, None) is not None:
+                        del self.counters[name]
+                        self.refused.append((name, SpecError([(field, message)])))
+
+    def require_all(self) -> None:
+        """Raise SpecError or Owned if a job is refused."""
+        if errors := [*self._errors()]:
+            raise SpecError(errors[:MAX_ERRORS])
+        if self.refused:
+            raise self.refused[0][1]
+
+    def _errors(self) -> Iterator[tuple[str, str]]:
+        for name, error in self.refused:
+            for field, message in error.errors if isinstance(error, SpecError) else ():
+                yield f"{name}.{field}" if field else name, message
+
+    async def store(self, writer: Jobs, *, by: str, since: Mapping[str, int]) -> None:
+        """Write the jobs, parents before their dependents. For `since`, by name, see `Jobs.put`."""
+        for names in self._batches:
+            await asyncio.gather(
+                *(
+                    writer.put(
+                        self.jobs[name],
+                        by=by,
+                        state=self.counters[name],
+                        since=since.get(name),
+                        keep_shadow=name in self._keep_shadow,
+                    )
+                    for name in names
+                )
+            )
+
+
+# ---- The route.
+
+LEADER_WAIT: Final = 5.0
+"""Seconds that the leader has to add the counters of existing jobs before the response is sent."""
+
+
+class RestoreRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._jobs = context.services.catalog.jobs
+        self._cluster = context.services.cluster
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/restore", self.restore)]
+
+    @needs(Need.ADMIN)
+    async def restore(self, request: web.Request) -> web.Response:
+        """Store the valid jobs, and name the others. With `atomic`, or if none is valid, those are an error.
+
+        As in Dkron, the response is a JSON string that contains a JSON list."""
+        items = decode(await _file(request))
+        if not isinstance(items, list):
+            raise invalid(("", "a backup is a JSON list of jobs"))
+        backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
+        if present(request, "atomic") or not backup.jobs:
+            backup.require_all()
+        await backup.store(self._jobs, by=by(request), since={})
+        if backup.refused:
+            log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
+        await self._counted(backup.counters)
+        provisions, warnings = self._context.provisions, present(request, "warnings")
+        jobs = unhurried(backup.jobs.items())
+        results = [_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
+        results += [f"fail create {name}: {error}" for name, error in backup.refused]
+        return answer(request, encode(results).decode())
+
+    async def _counted(self, counters: dict[str, JobState]) -> None:
+        """Wait until the leader has added the counters to the jobs that had some, so that the next request shows
+        them. Without a leader, this ends after a while, and the next leader adds them."""
+
+        def lacks(name: str) -> bool:
+            state = state_of(self._mirror, name)
+            return restored(state, counters[name]) != state
+
+        def changed(changes: Sequence[Change]) -> None:
+            written = {change.name for change in changes if change.kind == "states"}
+            left.difference_update([name for name in written & left if not lacks(name)])
+            if not left:
+                complete.set()
+
+        complete = asyncio.Event()
+        if left := set(filter(lacks, counters)):
+            unsubscribe = self._mirror.subscribe(changed)
+            try:
+                async with asyncio.timeout(LEADER_WAIT):
+                    await complete.wait()
+            except TimeoutError:
+                log.warning("no leader has added the counters of %d restored jobs yet", len(left))
+            finally:
+                unsubscribe()
+
+
+def _success(name: str, lacks: Sequence[str]) -> str:
+    """Warnings are only added on request, because scripts for Dkron take the rest of the item for the name."""
+    return f"success create {name}" + (f" (warning: {'; '.join(lacks)})" if lacks else "")
+
+
+async def _file(request: web.Request) -> bytes:
+    """Return the uploaded backup: the field `file` of a form, or the whole body. Raises Problem 400 or 413."""
+    request = request.clone(client_max_size=MAX_BODY)
+    if not request.content_type.startswith("multipart/"):
+        return await read_body(request)
+    try:
+        form = await request.multipart()
+        while (part := await form.next()) is not None:
+            if isinstance(part, BodyPartReader) and part.name == "file":
+                return await _whole(part)
+    except (ValueError, web.HTTPBadRequest, HttpProcessingError) as error:
+        raise Problem(400, f"the form can't be read: {' '.join(str(error).split())[:300]}") from None
+    raise invalid(("file", "is missing: send the backup as the form's field 'file', or as the body"))
+
+
+async def _whole(part: BodyPartReader) -> bytes:
+    read = bytearray()
+    while chunk := await part.read_chunk():
+        read += chunk
+        if len(read) > MAX_BODY:
+            raise Problem(413, f"the backup is too large: at most {MAX_BODY} bytes are allowed")
+    return bytes(read)

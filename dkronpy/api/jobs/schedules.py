@@ -1,0 +1,320 @@
+"""The routes of upcoming fires."""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import time
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Annotated, Final
+
+import msgspec
+from aiohttp import web
+from msgspec import UNSET, UnsetType
+
+from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import JobJson
+from dkronpy.api.base.requests import integer, json_object, switch
+from dkronpy.api.base.requests import time as time_in
+from dkronpy.api.base.responses import FieldError, answer, invalid
+from dkronpy.api.base.shapes import Timestamp, one_of
+from dkronpy.api.jobs.graph import follows
+from dkronpy.api.jobs.validation import timing
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import TIMING, Job
+from dkronpy.core.model.nodes.member import split_count
+from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.planner.timing.minutes import bursts
+from dkronpy.core.schedule import Schedule, describe_fire
+from dkronpy.core.schedule.description import describe
+from dkronpy.core.schedule.mistakes import schedule_mistakes
+from dkronpy.core.schedule.preview import Shift
+from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Text, validated
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import MINUTE, SECOND, format_duration
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.mirror import Mirror
+
+# ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
+
+DEFAULT_COUNT: Final = 5
+MAX_COUNT: Final = 1000
+_CLOCK_CHANGED: Final = "clock_changed"
+
+
+class FireShape(msgspec.Struct, frozen=True, gc=False):
+    """An upcoming fire in UTC and in its local time."""
+
+    time: Timestamp
+    local: Timestamp
+    """On the clock of the schedule's zone."""
+    dst: Annotated[str, one_of(*Shift, _CLOCK_CHANGED)] | None
+    """How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap.
+    `first_of_two`: its time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the
+    previous fire. null: not at all."""
+
+
+class FiresShape(msgspec.Struct, frozen=True):
+    """A schedule and its next fires."""
+
+    description: str
+    """The schedule in plain English."""
+    timezone: str | UnsetType
+    """The time zone of the schedule, or of the first of several. Missing if the job follows others."""
+    fires: list[FireShape]
+    warnings: list[FieldError] | UnsetType = UNSET
+    """Likely mistakes in the schedules, with what to write instead. Only in previews."""
+
+
+class _PreviewName(Document, frozen=True, gc=False):
+    """The name from which `H` is derived. It need not belong to a job."""
+
+    name: Text = ""
+
+
+class ScheduleRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._now = context.services.now
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/jobs/{job}/next", self.next),
+            web.post("/v1/schedule/preview", self.preview),
+        ]
+
+    @needs(Need.VIEW)
+    async def next(self, request: web.Request) -> web.Response:
+        job = self._context.job(request.match_info["job"]).value
+        count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
+        if job.dependency is not None:
+            return answer(request, FiresShape(description(job), UNSET, []))
+        early = early_fires(state_of(self._context.services.mirror, job.name))
+        return answer(request, self._fires(job, count, early))
+
+    @needs(Need.SIGN_IN)
+    async def preview(self, request: web.Request) -> web.Response:
+        body = await json_object(request)
+        count = body.pop("count", None)
+        count = DEFAULT_COUNT if count is None else count
+        if type(count) is not int or not 1 <= count <= MAX_COUNT:
+            raise invalid(("count", f"must be a whole number from 1 to {MAX_COUNT}"))
+        timing = {field: body[field] for field in TIMING if field in body}
+        name = validated(_PreviewName, body).name
+        job = msgspec.structs.replace(validated(Job, with_offsets({**timing, "name": "preview"})), name=name)
+        if not job.schedule and not job.schedules:
+            raise invalid(("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *"))
+        fires = self._fires(job, count)
+        warnings = [FieldError(*mistake) for mistake in schedule_mistakes(job)]
+        return answer(request, msgspec.structs.replace(fires, warnings=warnings or UNSET))
+
+    def _fires(self, job: Job, count: int, early: Sequence[int] = ()) -> FiresShape:
+        """Return the job's schedule in words, the time zone of its (first) schedule and the next fires. Raises Problem
+        400."""
+        schedule = _compiled(job)
+        fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
+        return FiresShape(description(job), schedule.zone.name, fires)
+
+
+def next_fires(
+    exclusions: Exclusions, job: Job, schedule: Schedule, now: int, count: int, early: Sequence[int] = ()
+) -> list[FireShape]:
+    """Return the job's next `count` fires after `now` (ns), without excluded ones and those that already ran `early`.
+    There are fewer if the schedule ends or the job is disabled."""
+    fires: list[FireShape] = []
+    for previous, fire in pairwise((now, *exclusions.next_fires(job, schedule, now, count, early))):
+        described = describe_fire(schedule, fire, previous)
+        dst = described.shift.value if described.shift else _CLOCK_CHANGED if described.clock_changed else None
+        fires.append(FireShape(rfc3339(fire), described.local, dst))
+    return fires
+
+
+def description(job: Job) -> str:
+    """Describe in plain English when the job fires. Its schedules must be readable."""
+    if job.dependency is not None:
+        return f"After {follows(job.dependency)}"
+    words: list[str] = []
+    for text, zone in [(job.schedule, ""), *((entry.schedule, entry.timezone) for entry in job.schedules)]:
+        if text:
+            words.append(describe(text, job.hash_id or job.name, job.hash) + (f" ({zone})" if zone else ""))
+    if job.spread:
+        words[-1] += f"; delayed by a fixed part of {format_duration(job.spread)}, derived from the job's name"
+    return "; and ".join(words)
+
+
+def _compiled(job: Job) -> Schedule:
+    """Return the job's schedule. Raises Problem 400 with every problem in it."""
+    schedule, errors = timing(job)
+    if errors:
+        raise invalid(*errors)
+    return schedule
+
+
+# ---- Finds the next fires of the jobs that are due soonest.
+
+SHOWN: Final = 30
+_PATIENCE: Final = 1 * SECOND
+"""How long (ns) the fires may be out of date after jobs have changed."""
+
+
+class NextFires:
+    """The next fires of the jobs that `visibility` shows; None: of all jobs."""
+
+    def __init__(self, mirror: Mirror, job_json: JobJson, visibility: Visibility | None) -> None:
+        self._mirror = mirror
+        self._job_json = job_json
+        self._visibility = visibility
+        self._fires: list[tuple[int, str]] = []
+        """As of `_at`."""
+        self._at = 0
+        self._version = -1
+        self._finding: asyncio.Task[None] | None = None
+        self._overdue: tuple[int, str] | None = None
+
+    @property
+    def known(self) -> bool:
+        """Whether the fires have been found at least once."""
+        return self._version >= 0
+
+    def close(self) -> None:
+        if self._finding is not None:
+            self._finding.cancel()
+
+    def find(self, now: int) -> asyncio.Task[None]:
+        """Return the task that finds the fires. Starts a new one if the last result is out of date."""
+        passed = bool(self._fires) and self._fires[0][0] <= now
+        stale = self._job_json.version != self._version and now - self._at > _PATIENCE
+        if self._finding is None or (self._finding.done() and (passed or stale)):
+            self._finding = asyncio.create_task(self._find(self._job_json.version, now))
+        return self._finding
+
+    def soonest(self) -> list[tuple[int, str]]:
+        """Return the last result as (time in ns, job)."""
+        return (
+            self._fires
+            if self._visibility is None
+            else [fire for fire in self._fires if self._visibility.sees(fire[1])]
+        )
+
+    def lag(self, now: int) -> int:
+        """Return how long (ns) the oldest known fire has been due without being decided."""
+        cursor = self._mirror.cursor
+        decided = (cursor.value.time, cursor.value.job) if cursor is not None else (0, "")
+        if self._overdue is None or self._overdue <= decided:
+            self._overdue = next((fire for fire in self._fires if decided < fire), None)
+        if self._overdue is None or self._overdue[1] not in self._mirror.jobs:
+            self._overdue = None
+            return 0
+        return max(now - self._overdue[0], 0)
+
+    async def _find(self, version: int, now: int) -> None:
+        fires = await self._job_json.upcoming()
+        if self._visibility is not None:
+            jobs = self._visibility.jobs
+            fires = [fire for fire in fires if fire[1] in jobs]
+        self._fires = heapq.nsmallest(SHOWN, fires)
+        self._version, self._at = version, now
+
+
+# ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
+
+MAX_MINUTES: Final = 1440
+MAX_JOBS: Final = 1000
+"""The most jobs that are named."""
+_TURN: Final = 0.01
+"""How many seconds to work before other tasks get a turn."""
+
+
+class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
+    """A job's number of fires, and the time of the first."""
+
+    name: str
+    tags: list[str]
+    """As in `tags`."""
+    fires: int
+    first: Timestamp
+
+
+class HeatmapShape(msgspec.Struct, frozen=True):
+    """The number of fires per minute, beginning at `start`. Excluded fires are not counted."""
+
+    start: Timestamp
+    minutes: int
+    total: list[int]
+    tags: dict[str, list[int]]
+    """By `key=value`; `*` for jobs without tags."""
+    jobs: list[JobLoadShape] | UnsetType = UNSET
+    """Up to 1000 jobs, those with most fires first."""
+
+
+class HeatmapRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/schedule/heatmap", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        minutes = integer(request, "minutes", 60, least=1, most=MAX_MINUTES)
+        now = self._context.services.now()
+        start = time_in(request, "start", None) or now
+        start -= start % MINUTE
+        heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
+        loads: list[JobLoadShape] = []
+        turn = time.monotonic() + _TURN
+        for stored in self._context.jobs(request):
+            load = None if stored.value.shadow else self._add(heat, stored.value, start, start + minutes * MINUTE)
+            if load is not None:
+                loads.append(load)
+            if time.monotonic() > turn:
+                await asyncio.sleep(0)
+                turn = time.monotonic() + _TURN
+        if switch(request, "jobs"):
+            busiest = heapq.nsmallest(MAX_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
+            heat = msgspec.structs.replace(heat, jobs=busiest)
+        return answer(request, heat)
+
+    def _add(self, heat: HeatmapShape, job: Job, start: int, end: int) -> JobLoadShape | None:
+        """Count the job's fires in [start, end), and return them if there are any."""
+        try:
+            schedule = compiled(job)
+            names = [f"{key}={split_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
+        except ValueError:
+            return None  # this version can't read the job, so it does not fire
+        rows = [heat.total]
+        for name in names:
+            if name not in heat.tags:
+                heat.tags[name] = [0] * heat.minutes
+            rows.append(heat.tags[name])
+        first, total = None, 0
+        for fire, count in bursts(job, schedule, self._context.exclusions, start, end):
+            if count and first is None:
+                first = fire
+            total += count
+            for row in rows:
+                row[(fire - start) // MINUTE] += count
+        return None if first is None else JobLoadShape(job.name, names, total, rfc3339(first))
+
+
+# ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
+
+
+class ZoneRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/zones", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        """Return the time zone of each job that has one of its own. All others have the cluster's."""
+        jobs = self._context.visibility(request).jobs
+        zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
+        return answer(request, zones)

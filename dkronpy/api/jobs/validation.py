@@ -1,0 +1,325 @@
+"""Checks the jobs of requests, one or many."""
+
+from __future__ import annotations
+
+import functools
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from typing import Any, Final, cast
+
+import msgspec
+
+from dkronpy.core.model.auth.credentials import no_secret, used_by
+from dkronpy.core.model.dependency import LoopError, ancestors, generations
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.model.nodes.member import Member, selects_none, split_count
+from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.plain_secrets import plain_secrets
+from dkronpy.core.model.references import no_channel
+from dkronpy.core.options import executors
+from dkronpy.core.options.container_commands import command_warnings
+from dkronpy.core.options.hidden_options import NOTHING_HIDDEN, stand_ins, with_hidden
+from dkronpy.core.options.later_options import in_words, later_option
+from dkronpy.core.options.options import OptionType, boolean, option_types
+from dkronpy.core.options.processors import PROCESSORS, check
+from dkronpy.core.options.shell import SHELL, lookalike, needs_shell, shell_syntax
+from dkronpy.core.planner.dkron_compat import lenient, with_plain_keys
+from dkronpy.core.planner.placement.targeting import expected
+from dkronpy.core.planner.timing.exclusions import blackout_spans
+from dkronpy.core.planner.timing.fires import compiled, first_after
+from dkronpy.core.schedule import Schedule, ScheduleError
+from dkronpy.core.schedule.mistakes import schedule_mistakes
+from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.values.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.scalars import text_of
+from dkronpy.core.values.units import parse_bytes
+from dkronpy.storage.catalog.job_names import other_name
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
+from dkronpy.storage.catalog.writing import JobError
+
+# ---- Turns users' input into jobs that can be stored. Beyond the model's checks, this checks schedules, tags,
+# calendars and the current time.
+
+MAX_JOB: Final = 128_000
+"""The most bytes in a stored definition. Its commit contains it twice: as the job and as the edit."""
+LEAST_MEMORY: Final = 1 << 20
+"""A `mem_limit` (bytes) below this is probably meant in megabytes."""
+_BEFORE_SHADOWS: Final = frozenset({"0.1.0", "0.2.0"})
+"""The releases that ignore the field `shadow` in a request."""
+
+
+def checked_job(
+    data: object,
+    *,
+    now: int,
+    old: Job | None = None,
+    calendars: Container[str] | None = None,
+    channels: Container[str] | None = None,
+    secrets: Container[str] | None = None,
+    parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
+    members: Callable[[], Iterable[Member]] = tuple,
+    restoring: bool = False,
+    tolerant: bool = False,
+) -> Job:
+    """Return the job that a decoded JSON object describes.
+
+    `old` is the current job of that name. An unchanged schedule may be in the past, a new one may not. If `calendars`,
+    `channels` or `secrets` are given, the job may only name these. `parents` returns what is wrong with the job's
+    parents. Processors and the executor's options must be valid, except those of `old`. If `tolerant`, as for a
+    request to Dkron, only the processors of packages must, and the executor only if the job has options for it.
+    Without the field `shadow`, the job keeps that of `old`. It only becomes a shadow if the servers among the `members`
+    know what that is. An option that stands for a hidden value gets that of `old`.
+
+    When `restoring` a backup or another system's job, everything that Dkron could store is taken (`lenient`), even if
+    its runs will fail. Only an unknown executor is not.
+
+    Raises SpecError with every problem."""
+    if restoring and isinstance(data, dict):
+        data, _ = lenient(with_plain_keys(data), stored=True)
+    if isinstance(data, dict) and stand_ins(data):
+        data = data if old is None else with_hidden(data, old)
+        if lost := [(field, NOTHING_HIDDEN) for field in stand_ins(data)]:
+            raise SpecError(lost)
+    data, unreadable = _with_offsets(data)
+
+    def further(job: Job) -> Iterator[tuple[str, str]]:
+        yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring)
+        schedule, errors = timing(job)
+        yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
+        unchanged = old is not None and _timing(old) == _timing(job)
+        if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
+            yield "schedule", f"{job.schedule!r} is in the past: write a future time"
+        yield from _reference_errors(job, calendars, channels)
+        if secrets is not None:
+            yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
+        if job.parents:
+            yield from ((error.field, str(error)) for error in parents(job))
+        if job.shadow and not (old is not None and old.shadow) and (names := servers_before_shadows(members())):
+            yield "shadow", f"servers of an earlier release don't know shadows: upgrade {', '.join(names)} first"
+        if not restoring and (option := later_option(job.executor, job.executor_config)):
+            known = old is not None and later_option(old.executor, old.executor_config) == option
+            if not known and (names := servers_before_shadows(members())):
+                fix = f"upgrade {', '.join(names)} first"
+                yield f"executor_config.{option}", f"servers of an earlier release don't know {in_words(option)}: {fix}"
+        if job.processors and not restoring:
+            changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
+            yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
+        for tag, value in job.tags.items():
+            try:
+                split_count(value)
+            except ValueError as error:
+                yield f"tags.{tag}", str(error)
+
+    job = parse_job(data, further)
+    if len(msgspec.json.encode(job)) > MAX_JOB:
+        raise SpecError([("", f"the job is too large: at most {MAX_JOB} bytes are allowed")])
+    return job if names_shadow(data) else kept_shadow(job, old)
+
+
+def names_shadow(data: object) -> bool:
+    """Whether a job's decoded JSON object says if the job is a shadow."""
+    return isinstance(data, dict) and data.get("shadow") is not None
+
+
+def servers_before_shadows(members: Iterable[Member]) -> list[str]:
+    """Return the names of the servers that would take a shadow for a job to run. Those that may come back count."""
+    servers = expected({"dkron_server": "true"}, members)
+    return [server.name for server in servers if server.tags.get("dkron_version") in _BEFORE_SHADOWS]
+
+
+def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bool) -> executors.Problems:
+    """Return what is wrong with the executor and its options, unless the job is stored although its runs will fail."""
+    if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
+        return []
+    excused = restoring or (tolerant and not job.executor_config)
+    if excused and (not job.executor or executors.find(job.executor)):
+        return []
+    return executors.check(job.executor, job.executor_config)
+
+
+def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
+    """Return a job's JSON object with its times in RFC 3339. If some can't be read, return it without times, and these
+    problems."""
+    try:
+        return with_offsets(data), []
+    except SpecError as error:
+        given = cast("dict[str, Any]", data)
+        times = ("starts_at", "expires_at", "blackouts")
+        return {field: value for field, value in given.items() if field not in times}, error.errors
+
+
+def timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
+    """Return the job's schedule, and every problem in its schedules, time zones and blackouts as (field, message). The
+    schedule leaves out what has a problem."""
+    errors: list[tuple[str, str]] = []
+    while True:
+        try:
+            schedule = compiled(job)
+            if job.blackouts:
+                blackout_spans(job.blackouts, job.timezone)
+        except ScheduleError as error:
+            errors.append((error.field, str(error)))
+            job = _without(job, error.field)
+        else:
+            return schedule, errors
+
+
+_HARMLESS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}
+
+
+def _without(job: Job, field: str) -> Job:
+    """Return the job with a harmless value in a field such as `schedules.0.timezone`."""
+    first, *place = field.split(".")
+    if not place:
+        return msgspec.structs.replace(job, **{first: _HARMLESS[first]})
+    index, name = int(place[0]), place[1]
+    entries = getattr(job, first)
+    entry = msgspec.structs.replace(entries[index], **{name: _HARMLESS[name]})
+    return msgspec.structs.replace(job, **{first: (*entries[:index], entry, *entries[index + 1 :])})
+
+
+def warnings_of(job: Job) -> list[tuple[str, str]]:
+    """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
+    warnings = [*schedule_mistakes(job), *plain_secrets(job)]
+    nowhere = "has the count 0, which selects no node, so the job never runs: write a count from 1, or set disabled"
+    warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if selects_none(tag)]
+    config = job.executor_config
+    if problems := executors.failures(job.executor, config):
+        return [*warnings, *problems]
+    allowed = OPTIONS.get(job.executor, config)
+    misplaced = [option for option, text in config.items() if option not in allowed and secrets_in(text)]
+    warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]
+    if (executor := executors.find(job.executor)) is None:
+        return warnings
+    types, command = option_types(executor), config.get("command") or ""
+    if (env := config.get("env")) and types.get("env") is OptionType.MAP:
+        warnings += [("executor_config.env", message) for message in env_mistakes(env)]
+    limit = config.get("mem_limit") if types.get("mem_limit") is OptionType.SIZE else None
+    if limit and 0 < parse_bytes(limit) < LEAST_MEMORY:
+        message = (
+            f"{limit} is less than most programs need, and a run that uses more is killed: write a size such as 512MB"
+        )
+        warnings.append(("executor_config.mem_limit", message))
+    if strange := lookalike(command):
+        plain = "quotes" if strange in "“”„‘‚" else "hyphens" if strange in "–—" else "blanks"
+        message = f"contains {strange!r}, which programs don't understand: write plain {plain}"
+        warnings.append(("executor_config.command", message))
+    if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (syntax := shell_syntax(command)):
+        warnings.append(("executor_config.command", needs_shell(syntax)))
+    return warnings + command_warnings(job.executor, config)
+
+
+def _reference_errors(
+    job: Job, calendars: Container[str] | None, channels: Container[str] | None
+) -> Iterator[tuple[str, str]]:
+    """Yield the calendars and channels that the job names but that don't exist. None: do not check these."""
+    for index, name in enumerate(job.calendars):
+        if calendars is not None and name not in calendars:
+            yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
+    for field, name in job.notify.named:
+        if name == OWNER:
+            if not job.owner_email:
+                yield field, f"{OWNER!r} stands for owner_email, which is empty: set it"
+        elif channels is not None and name not in channels:
+            yield field, no_channel(name)
+
+
+def name_in(data: object) -> str | None:
+    """Return the field `name` of a decoded JSON object; None if it is missing or not a name."""
+    return text_of(data.get("name")) if isinstance(data, dict) else None
+
+
+def merged(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
+    """Return the job as a JSON object, with the patch merged into it (RFC 7396). An object for the job's `env` changes
+    single variables, although the job shows them as text."""
+    shown = job.document()
+    config = patch.get("executor_config")
+    if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
+        env = parse_environment(job.executor_config.get("env") or "{}")
+        shown["executor_config"] = {**job.executor_config, "env": env}
+    return merge(shown, patch)
+
+
+def merge(target: Any, patch: Any) -> Any:
+    """Apply an RFC 7396 merge patch: merge objects, remove keys set to null, replace anything else. The recursion is
+    safe, because decoding JSON limits the depth."""
+    if not isinstance(patch, dict):
+        return patch
+    result = {**target} if isinstance(target, dict) else dict[str, Any]()
+    for key, value in cast("dict[str, Any]", patch).items():
+        if value is None:
+            result.pop(key, None)
+        else:
+            result[key] = merge(result.get(key), value)
+    return result
+
+
+def _timing(job: Job) -> object:
+    return job.schedule, job.schedules, job.timezone
+
+
+def _is_past(schedule: Schedule, now: int) -> bool:
+    """Whether the last fire of the schedule has passed, including the grace period of `@after`."""
+    last = schedule.next(0) if first_after(schedule, now) is None else None
+    return last is not None and last + (schedule.grace or 0) <= now
+
+
+# ---- What requests with many jobs have in common: their size, and the order in which jobs are written.
+
+MAX_BODY: Final = 64 << 20
+"""The most bytes in a request."""
+MAX_ERRORS: Final = 1000
+"""The most errors in a response."""
+_AT_ONCE: Final = 64
+"""How many jobs are written at the same time."""
+
+
+def batches(
+    jobs: Mapping[str, Job],
+    mirror: Mirror,
+    path: Callable[[str], str] = str,
+    coming: Container[str] = (),
+    sees: Callable[[str, str], bool] = lambda _job, _parent: True,
+) -> list[list[str]]:
+    """Return the names of the jobs in lists to be written one after the other. The jobs of a list can be written at the
+    same time: their parents are stored or in an earlier list.
+
+    `path` returns where the request has a job. Jobs that are `coming` count as stored. `sees` tells whether the author
+    may know that a job has a parent; others count as missing. Raises SpecError if parents are missing, too many, or
+    form a loop."""
+    stored = mirror.jobs
+
+    def parents(name: str) -> tuple[str, ...]:
+        if name in jobs:
+            return jobs[name].parents
+        return stored[name].value.parents if name in stored else ()
+
+    def field(name: str) -> str:
+        return f"{path(name)}.{'parent_job' if jobs[name].parent_job else 'depends_on'}"
+
+    errors: list[tuple[str, str]] = []
+    dependents = Counter(parent for job in jobs.values() for parent in job.parents)
+    crowded = {
+        parent: count
+        for parent, more in dependents.items()
+        if (count := more + len(mirror.dependents.get(parent, set()) - jobs.keys())) > MAX_DEPENDENTS
+    }
+    try:
+        layers = generations({name: parents(name) for name in jobs})
+        for name, job in jobs.items():
+            for parent in job.parents:
+                if not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
+                    renamed = other_name(mirror, parent, functools.partial(sees, name))
+                    text = renamed or f"there is no job {parent!r}, neither here nor on the server"
+                    errors.append((field(name), text))
+                if count := crowded.pop(parent, 0):
+                    errors.append((field(name), f"{parent!r} is the parent of {count} jobs: at most {MAX_DEPENDENTS}"))
+            if job.parents and len(ancestors(name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
+                errors.append((field(name), f"a job has at most {MAX_ANCESTORS} ancestors"))
+    except LoopError as error:
+        raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
+    if errors:
+        raise SpecError(errors[:MAX_ERRORS])
+    return [names[start : start + _AT_ONCE] for names in layers for start in range(0, len(names), _AT_ONCE)]

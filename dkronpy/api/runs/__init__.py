@@ -1,0 +1,1 @@
+"""The routes of runs, their executions and their output."""

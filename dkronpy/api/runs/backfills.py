@@ -1,0 +1,277 @@
+"""/v1/backfills and /v1/jobs/{job}/backfill: start, list and cancel backfills."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Annotated, Any, Final
+
+import msgspec
+from aiohttp import web
+from pydantic import Field
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.idempotency import gone, once
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.shapes import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.records import MAX_FIRES, Backfill, BackfillPolicy, Deed
+from dkronpy.core.model.runs.execution import OF_FIRES, Execution
+from dkronpy.core.model.unknown_fields import check_names
+from dkronpy.core.planner.backfills import (
+    LeftOut,
+    Past,
+    Selection,
+    TooManyFires,
+    of_backfill,
+    progress_of,
+    select_fires,
+)
+from dkronpy.core.planner.timing.backlog import is_decided
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.zones import with_offsets
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import CHOICE, SpecError, Time, validated
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.catalog.writing import check_startable
+from dkronpy.storage.history.contract import Query
+
+MAX_PARALLEL: Final = 100
+_PAGE: Final = 1000
+"""How many executions are read from the history at a time."""
+
+
+class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
+    """The body of a request for a backfill."""
+
+    start: Time = msgspec.field(default=None, name="from")
+    end: Time = msgspec.field(default=None, name="to")
+    policy: Annotated[BackfillPolicy, CHOICE] = BackfillPolicy.MISSING
+    parallel: Annotated[int, Field(ge=1, le=MAX_PARALLEL)] = 1
+    dry_run: bool = False
+
+
+def _parse(data: dict[str, Any], now: int) -> tuple[BackfillRequest, int, int]:
+    """Return the request and its range (start, end] in ns. The default of `to` is now. Times without an offset are in
+    the `timezone` of the data. Raises SpecError."""
+    check_names(data, ("from", "to"))
+    spec = validated(BackfillRequest, with_offsets(data))
+    if spec.start is None:
+        raise SpecError([("from", "is missing: write the time of the first fire, such as 2026-11-01T00:00:00Z")])
+    end = now if spec.end is None else spec.end
+    if end > now:
+        raise SpecError([("to", "is in the future: a backfill runs fires of the past")])
+    if spec.start > end:
+        raise SpecError([("from", "is later than to")])
+    return spec, spec.start - 1, end
+
+
+class BackfillState(StrEnum):
+    """The state of a backfill."""
+
+    RUNNING = "running"
+    """Some fires have not started yet, or their runs are in flight."""
+    CANCELLING = "cancelling"
+    """No more fires start, but some runs are still in flight."""
+    CANCELLED = "cancelled"
+    FINISHED = "finished"
+
+
+class BackfillShape(msgspec.Struct, frozen=True):
+    """A job's newest backfill and its progress."""
+
+    job_name: str
+    start: Timestamp = msgspec.field(name="from")
+    end: Timestamp = msgspec.field(name="to")
+    policy: BackfillPolicy
+    parallel: int
+    """How many of its runs may be in flight at once."""
+    state: BackfillState
+    total: int
+    """Fires to run."""
+    started: int
+    """How many of them have been started."""
+    in_flight: int
+    """How many of their runs are in flight."""
+    asked_at: Timestamp | None
+    asked_by: str
+    ended_at: Timestamp | None
+    cancelled_at: Timestamp | None
+    cancelled_by: str
+
+
+class BackfillChoiceShape(msgspec.Struct, frozen=True):
+    """The fires that a backfill runs, and those that it leaves out."""
+
+    fires: list[Timestamp]
+    """Oldest first."""
+    left_out: dict[LeftOut, int]
+    """The number of fires in the range that are left out, by reason."""
+    backfill: BackfillShape | None
+    """Null if there was nothing to run, or after a dry run."""
+
+
+class BackfillRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._services = context.services
+        self._mirror = context.services.mirror
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/backfills", self.all),
+            web.get("/v1/jobs/{job}/backfill", self.get),
+            web.post("/v1/jobs/{job}/backfill", once(self._context, self.ask, self._asked_again)),
+            web.delete("/v1/jobs/{job}/backfill", self.cancel),
+        ]
+
+    @needs(Need.VIEW)
+    async def all(self, request: web.Request) -> web.Response:
+        """Return the newest backfill of each job that has had one, the latest first."""
+        stored = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
+        backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
+        backfills.sort(key=lambda item: -item[1].since)
+        return answer(request, [self._shape(*item) for item in backfills])
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        name = request.match_info["job"]
+        return answer(request, self._shape(name, self._held(name).value))
+
+    @needs(Need.RUN)
+    async def ask(self, request: web.Request) -> web.Response:
+        """Select the fires and store the backfill. With `dry_run`, only return the fires."""
+        job = self._context.job(name := request.match_info["job"])
+        there, old = self._mirror.backfills.get(name), self._newest(job.value)
+        now = self._services.now()
+        spec, start, end = _parse({**await json_object(request), "timezone": job.value.timezone}, now)
+        check_startable(job.value)
+        if job.value.dependency is not None:
+            raise Problem(409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents")
+        before: tuple[tuple[int, int], ...] = ()
+        if old is not None:
+            progress = progress_of(old.value, state_of(self._mirror, name))
+            if not progress.ended and not spec.dry_run:
+                raise Problem(
+                    409, f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
+                )
+            before = old.value.ranges(progress.started)
+        choice = await self._choose(job.value, start, end, spec.policy, before, later=old is not None)
+        wanted = Backfill(
+            max(now, job.value.created, 0 if old is None else old.value.since + 1),
+            by(request),
+            start,
+            end,
+            spec.policy,
+            spec.parallel,
+            tuple(choice.fires),
+            before,
+        )
+        if spec.dry_run or not choice.fires:
+            return answer(request, BackfillChoiceShape([*map(rfc3339, choice.fires)], choice.left_out, None))
+        left_out = {reason.value: count for reason, count in choice.left_out.items()}
+        if not await self._services.catalog.backfills.put(wanted, job, there, left_out):
+            raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
+        return self._asked(request, name, wanted, choice.left_out)
+
+    def _asked_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._mirror.backfills.get(deed.job)
+        if stored is None or str(stored.value.since) != deed.id:
+            raise gone("its backfill")
+        left_out = {LeftOut(reason): count for reason, count in deed.left_out.items()}
+        return self._asked(request, deed.job, stored.value, left_out)
+
+    def _asked(self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]) -> web.Response:
+        chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._shape(name, backfill))
+        return answer(request, chosen, status=201, headers={"Location": request.path})
+
+    @needs(Need.RUN)
+    async def cancel(self, request: web.Request) -> web.Response:
+        """Start no more fires. Runs in flight continue."""
+        name = request.match_info["job"]
+        stored = self._held(name)
+        if progress_of(stored.value, state_of(self._mirror, name)).ended:
+            raise Problem(409, f"the backfill of job {name!r} has already ended")
+        cancelled = await self._services.catalog.backfills.cancel(name, by=by(request))
+        return answer(request, self._shape(name, cancelled or stored.value))
+
+    def _newest(self, job: Job) -> Versioned[Backfill] | None:
+        """Return the job's newest backfill, but not one of a deleted job with the same name."""
+        backfill = self._mirror.backfills.get(job.name)
+        return None if backfill is None or backfill.value.since < job.created else backfill
+
+    def _held(self, name: str) -> Versioned[Backfill]:
+        backfill = self._newest(self._context.job(name).value)
+        if backfill is None:
+            raise Problem(404, f"job {name!r} has had no backfill")
+        return backfill
+
+    async def _choose(
+        self, job: Job, start: int, end: int, policy: BackfillPolicy, before: Sequence[tuple[int, int]], *, later: bool
+    ) -> Selection:
+        """Select the fires to run. `later`: whether the job has had a backfill. The groups of such runs are later than
+        their fires, so the history is read beyond `end`."""
+        cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
+        past = Past(
+            edits=await self._services.catalog.jobs.edits(job.name),
+            executions=await self._executions(job.name, start, None if later else end + SECOND),
+            backfilled=before,
+            exclusions=self._context.exclusions,
+            decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
+        )
+        try:
+            return await asyncio.to_thread(select_fires, job, start, end, policy, past)
+        except TooManyFires:
+            raise invalid(
+                ("from", f"there are more than {MAX_FIRES} fires in this range: choose a shorter one")
+            ) from None
+        except ScheduleError as error:
+            raise invalid((error.field, str(error))) from None
+
+    async def _executions(self, name: str, since: int, until: int | None) -> list[Execution]:
+        """Return the executions of fires whose group is in this range, and the record before it if it reaches into the
+        range."""
+        executions: list[Execution] = []
+        cursor: str | None = None
+        query = Query(job=name, since=since, until=until)
+        while True:
+            page, cursor = await self._context.executions.page(query, limit=_PAGE, cursor=cursor)
+            executions += [execution for execution in page if execution.trigger in OF_FIRES]
+            if cursor is None:
+                break
+        older, _ = await self._context.executions.page(Query(job=name, until=since), limit=1)
+        return executions + [execution for execution in older if execution.last > since]
+
+    def _shape(self, name: str, wanted: Backfill) -> BackfillShape:
+        progress = progress_of(wanted, state_of(self._mirror, name))
+        in_flight = {
+            stored.value.group for stored in self._mirror.executions.get(name, {}).values() if of_backfill(stored.value)
+        }
+        if progress.ended:
+            unfinished = progress.started < len(wanted.fires)
+            state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED
+        else:
+            state = BackfillState.CANCELLING if wanted.cancelled else BackfillState.RUNNING
+        return BackfillShape(
+            job_name=name,
+            start=rfc3339(wanted.start + 1),
+            end=rfc3339(wanted.end),
+            policy=wanted.policy,
+            parallel=wanted.parallel,
+            state=state,
+            total=len(wanted.fires),
+            started=progress.started,
+            in_flight=len(in_flight),
+            asked_at=time_or_null(wanted.since),
+            asked_by=wanted.by,
+            ended_at=time_or_null(progress.ended),
+            cancelled_at=time_or_null(wanted.cancelled),
+            cancelled_by=wanted.cancelled_by,
+        )

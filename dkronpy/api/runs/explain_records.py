@@ -1,0 +1,116 @@
+"""Looks up what is known about a job at a time: its definition, its fire and the runs."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from dkronpy.api.base.context import Context
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.runs.execution import Execution, State, Trigger
+from dkronpy.core.planner.external_runs import MAX_EARLY
+from dkronpy.core.planner.timing.backlog import edit_in_force
+from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
+from dkronpy.core.schedule import Schedule
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.history.contract import Query
+
+_PAGE: Final = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """What is known about the time [start, end), which contains `at`: the edit whose definition applied, its fire in
+    that time, and the executions."""
+
+    at: int
+    start: int
+    end: int
+    edit: Edit | None
+    fire: int | None
+    executions: list[Execution]
+
+    @property
+    def run(self) -> list[Execution]:
+        """The run of the fire, or else the one closest to `at`."""
+        return min(by_run(self.executions), key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at)))
+
+    @property
+    def job(self) -> Job | None:
+        return None if self.edit is None else self.edit.job
+
+    @property
+    def schedule(self) -> Schedule | None:
+        return None if self.job is None else readable_schedule(self.job)
+
+
+class Moments:
+    """Looks up moments and runs in the store's mirror and the history."""
+
+    def __init__(self, context: Context) -> None:
+        self._executions = context.executions
+        self._backfills = context.services.mirror.backfills
+
+    async def at(self, name: str, edits: Sequence[Edit], at: int, length: int) -> Moment:
+        """Look up the second or the minute that contains `at`."""
+        start = at - at % length
+        end = start + length
+        edit, fire = edit_in_force(edits, start, at if length == SECOND else end - 1, end)
+        if fire is not None:
+            start = fire - fire % SECOND
+            end = start + SECOND
+        executions = list[Execution]()
+        if edit is not None and edit.job is not None and edit.job.external:
+            executions = await self._reported(edit.job, start, end)
+        if not executions:
+            executions = [*await self._backfilled(name, start, end), *await self._recorded(name, start, end, fire)]
+        if executions and fire is None:  # several runs may have been triggered in that minute
+            start = min((due_time(execution) for execution in executions), key=lambda due: abs(due - at))
+            start -= start % SECOND
+            end = start + SECOND
+            executions = [execution for execution in executions if start <= due_time(execution) < end]
+        return Moment(at, start, end, edit, fire, executions)
+
+    async def _recorded(self, name: str, start: int, end: int, fire: int | None) -> list[Execution]:
+        """Return the executions of that time, or the shared record of several fires that includes it."""
+        executions, _ = await self._executions.page(Query(job=name, since=start, until=end - 1), limit=_PAGE)
+        if executions or fire is None:
+            return executions
+        never_ran = frozenset({State.SKIPPED, State.MISSED})
+        older, _ = await self._executions.page(Query(job=name, states=never_ran, until=fire), limit=1)
+        return [execution for execution in older if execution.last >= fire]
+
+    async def _reported(self, job: Job, start: int, end: int) -> list[Execution]:
+        """Return the runs elsewhere that belong to a fire of that time, or started then. Their groups are the times
+        when they started."""
+        schedule = readable_schedule(job)
+        following = None if schedule is None else next_fire(job, schedule, end)
+        query = Query(job=job.name, since=start - MAX_EARLY, until=None if following is None else following + MAX_EARLY)
+        executions, _ = await self._executions.page(query, limit=_PAGE)
+        return [run for run in executions if run.reported and start <= run.fire < end]
+
+    async def _backfilled(self, name: str, start: int, end: int) -> list[Execution]:
+        """Return the executions with which the job's newest backfill ran fires of that time. Their groups are later:
+        the times of the backfill."""
+        stored = self._backfills.get(name)
+        if stored is None or not any(start <= fire < end for fire in stored.value.fires):
+            return []
+        runs = await self.runs(name, stored.value.since, None)
+        return [one for run in runs for one in run if one.trigger is Trigger.BACKFILL and start <= one.fire < end]
+
+    async def runs(self, name: str, since: int, until: int | None) -> list[list[Execution]]:
+        """Return the job's runs between two times (ns), newest first."""
+        executions, _ = await self._executions.newest(Query(job=name, since=since, until=until))
+        return by_run(executions)
+
+
+def due_time(execution: Execution) -> int:
+    """Return when (ns) a run should have started. For a backfill, that is long before the time of its group."""
+    return execution.fire or execution.group
+
+
+def by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
+    """Divide executions, which are ordered by run, into runs."""
+    return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.group)]

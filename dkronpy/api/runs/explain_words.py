@@ -1,0 +1,251 @@
+"""Says in plain English what became of a fire or a run, and why. Times are those of the reader's clock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from dkronpy.api.base.access import ANONYMOUS
+from dkronpy.api.jobs.graph import follows
+from dkronpy.api.jobs.schedules import description
+from dkronpy.core.model.dependency import Dependency
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.records import Pause
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, State, Trigger
+from dkronpy.core.model.runs.explanation import VERBS, advice, failure, why
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.timing.backlog import fire_between
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.schedule.wording import Clock, span
+from dkronpy.core.values.units import SECOND, format_duration
+
+_NAMED: Final = 5
+"""How many nodes are named."""
+_LATE: Final = 5 * SECOND
+"""From this delay (ns) on, the words say why a run started late."""
+_WAITED: Final = {
+    Reason.OVERLAP: "it waited for an earlier run to end",
+    Reason.GROUP_FULL: "it waited for a place in its concurrency group",
+    Reason.NO_TARGET: "it waited for a node with the job's tags",
+}
+_STARTERS: Final = {
+    Trigger.SCHEDULE: "",
+    Trigger.MANUAL: "{by} started it by hand",
+    Trigger.PARENT: "its parents started it",
+    Trigger.BACKFILL: "a backfill ran it",
+    Trigger.CREATE: "it ran because the job had been created",
+    Trigger.FILE: "a trigger file started it",
+    Trigger.LINK: "a signed link started it",
+}
+_RESULTS: Final = {
+    **VERBS,
+    State.SUCCESS: "succeeded",
+    State.RUNNING: "is running",
+    State.DISPATCHED: "is about to start",
+    State.QUEUED: "is about to be tried again",
+    State.MISSED: "could not start",
+    State.SKIPPED: "could not start",
+}
+
+
+class Verdict(StrEnum):
+    """What happened or will happen at that time."""
+
+    RAN = "ran"
+    """At least one execution has ended."""
+    IN_FLIGHT = "in_flight"
+    """The run has been decided, but has not ended."""
+    WAITING = "waiting"
+    """The run has been decided, and waits for its turn or for a node."""
+    SKIPPED = "skipped"
+    MISSED = "missed"
+    UNDECIDED = "undecided"
+    """The fire is due, but no leader has decided it yet."""
+    FORGOTTEN = "forgotten"
+    """There was a fire, but its record is no longer kept."""
+    WILL_RUN = "will_run"
+    WILL_NOT_RUN = "will_not_run"
+    NO_FIRE = "no_fire"
+    """The job's definition has no fire at that time."""
+    NO_JOB = "no_job"
+    """The job did not exist at that time."""
+
+
+class Told(NamedTuple):
+    """The `words` go on after a time and a colon. `more` has whole sentences: what else there is to know or to do."""
+
+    verdict: Verdict
+    words: str
+    more: str = ""
+
+
+def person(by: str) -> str:
+    """Return who did something. Requests without a token have no name."""
+    return "someone" if by in ("", ANONYMOUS) else by
+
+
+def of_run(executions: Sequence[Execution], job: Job | None, pause: Pause | None, show: Clock) -> Told:
+    """Describe a run by its executions. `job` is its definition, if that is still known, and `pause` the cluster's
+    newest pause."""
+    first = min(executions, key=lambda execution: execution.attempt)
+    if first.waits:
+        until = f" It gives up on {show(first.not_before)}." if first.not_before else ""
+        return Told(Verdict.WAITING, f"it is waiting, because {_because(first, job, show)}", until.strip())
+    if not first.attempt and not first.state.ran:
+        verdict = Verdict.SKIPPED if first.state is State.SKIPPED else Verdict.MISSED
+        because, more = _because(first, job, show), advice(first.reason)
+        if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):
+            because, more = paused(pause), advice(first.reason if pause.holds else "")
+        if first.count > 1:
+            more = f"The same is true of all {first.count} fires until {show(first.last)}. {more}"
+        return Told(verdict, f"it did not run, because {because}", more)
+    last = Run(executions).last_attempts()
+    verdict = Verdict.RAN if any(execution.state.final for execution in executions) else Verdict.IN_FLIGHT
+    return Told(verdict, f"{_started_by(first, show)}it {_results(last)}", _delay(first))
+
+
+def _because(record: Execution, job: Job | None, show: Clock) -> str:
+    """Return why a run waits or did not take place. Records name other runs by their numbers; people know their
+    times."""
+    words = why(record, lambda group: f"the run of {show(group)}")
+    if record.reason == Reason.CANCELLED and record.ended_by:
+        return f"{person(record.ended_by)} cancelled it while it waited"
+    if job is None:
+        return words
+    if record.reason == Reason.NO_TARGET and not record.error:
+        return f"{words} ({tags_of(job)})" if job.tags else "no live node could run it"
+    if record.reason == Reason.OUTSIDE_WINDOW:
+        return f"{words} of {format_duration(job.catchup.window)}"
+    return words
+
+
+def paused(pause: Pause) -> str:
+    """Say who paused all scheduling, and why."""
+    has = "has" if pause.holds else "had"
+    return f"{person(pause.by)} {has} paused all scheduling" + (f" ({pause.reason})" if pause.reason else "")
+
+
+def _started_by(execution: Execution, show: Clock) -> str:
+    """Say what started a run, unless that was the schedule."""
+    origin = execution.origin
+    if execution.reported:
+        return "its host reported that "
+    if origin is not None and origin.parents:
+        return f"it ran after {_parents(origin.parents, show)}, and "
+    words = _STARTERS[execution.trigger].format(by=person(origin.by if origin is not None else ""))
+    if execution.trigger is Trigger.BACKFILL:
+        words += f" on {show(execution.group)}"
+    return f"{words}, and " if words else ""
+
+
+def _parents(runs: Iterable[ParentRun], show: Clock) -> str:
+    return " and ".join(f"{run.job}, which ended on {show(run.at)}" if run.at else run.job for run in runs)
+
+
+def _results(executions: Sequence[Execution]) -> str:
+    """Say how a run ended on its nodes: `succeeded on a and b, and failed on c (exit code 1)`."""
+    nodes: dict[tuple[str, str], list[str]] = {}
+    for execution in executions:
+        more = f" at attempt {execution.attempt}" if execution.attempt > 1 else ""
+        if execution.ended_by:
+            more += f" by {person(execution.ended_by)}"
+        elif execution.state.final and (reason := failure(execution)) and not execution.success:
+            more += f" ({reason})"
+        nodes.setdefault((_RESULTS[execution.state], more), []).append(execution.node)
+    return ", and ".join(f"{result} on {_names(found)}{more}" for (result, more), found in nodes.items())
+
+
+def _names(nodes: Sequence[str]) -> str:
+    if len(nodes) > _NAMED:
+        return f"{len(nodes)} nodes"
+    return " and ".join(filter(None, (", ".join(nodes[:-1]), nodes[-1])))
+
+
+def _delay(first: Execution) -> str:
+    """Say why a run of the schedule started late. What took longest is the reason."""
+    delay = first.start_delay
+    if delay is None or first.started is None or delay < _LATE:
+        return ""
+    sent = first.not_before if first.waited_for else first.decided
+    waited = next((words for reason, words in _WAITED.items() if reason == first.waited_for), "it had to wait")
+    _, reason = max(
+        (first.decided - first.fire, "no server could start it earlier"),
+        (sent - first.decided, waited),
+        (first.started - sent, f"{first.node} did not start it earlier"),
+    )
+    return f"It started {span(delay)} late, because {reason}."
+
+
+def tags_of(job: Job) -> str:
+    return ", ".join(f"{name}={value}" for name, value in job.tags.items())
+
+
+# ---- times without a fire
+
+
+def no_job(edits: Sequence[Edit], at: int, show: Clock) -> Told:
+    """Describe a time at which the job did not exist."""
+    gone = next((edit for edit in reversed(edits) if edit.since <= at), None)
+    if gone is not None:
+        return Told(Verdict.NO_JOB, f"the job did not exist: {person(gone.by)} had deleted it on {show(gone.since)}")
+    made = f": {person(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
+    return Told(Verdict.NO_JOB, f"the job did not exist yet{made}")
+
+
+def no_fire(job: Job, edits: Sequence[Edit], start: int, end: int, now: int, show: Clock) -> str:
+    """Say why a definition has no fire in [start, end). `edits` are the changes of the job up to that time."""
+    was = "was" if end <= now else "is"
+    if job.removed_from:
+        return f"the job {was} disabled, because it was removed from {job.removed_from} on {show(job.since)}"
+    if job.disabled:
+        return f"the job {was} disabled{_disabled_by(edits, show)}"
+    if job.waits:
+        return f"the job {was} being switched between two schedulers, and its fires wait{'ed' * (end <= now)} for that"
+    return f"no run {was} due. {_timing(job, start, end, show)}{_dropped(edits, start, end, show)}"
+
+
+def _timing(job: Job, start: int, end: int, show: Clock) -> str:
+    """Say when the job runs instead of in [start, end)."""
+    if job.dependency is not None:
+        return f"The job has no schedule: it runs after {follows(job.dependency)}"
+    if job.starts_at is not None and end <= job.starts_at:
+        return f"The job starts on {show(job.starts_at)}"
+    if job.expires_at is not None and start > job.expires_at:
+        return f"The job expired on {show(job.expires_at)}"
+    if not job.schedules and job.schedule.strip().lower() in ("", "@manually"):
+        return "The job only runs when someone starts it"
+    if readable_schedule(job) is None:
+        return "This server can't read the job's schedule"
+    zone = f" in {job.timezone}" if job.timezone else ""
+    return f"The job's schedule is “{description(job)}”{zone}"
+
+
+def _disabled_by(edits: Sequence[Edit], show: Clock) -> str:
+    """Say who disabled the job, and when. Returns "" if it never was enabled."""
+    by: Edit | None = None
+    for edit in reversed(edits):
+        if edit.job is None or not edit.job.disabled:
+            return "" if by is None else f": {person(by.by)} disabled it on {show(by.since)}"
+        by = edit
+    return ""
+
+
+def _dropped(edits: Sequence[Edit], start: int, end: int, show: Clock) -> str:
+    """Say which change of the job removed its fire from [start, end), if any did."""
+    for number in range(len(edits) - 2, -1, -1):
+        if fire_between(edits[number].job, start - 1, end) is not None:
+            change = edits[number + 1]
+            changed = f"{person(change.by)} changed the job on {show(change.since)}"
+            return f". It had a run at this time until {changed}"
+    return ""
+
+
+def standing(dependency: Dependency, met: Sequence[ParentRun], show: Clock) -> str:
+    """Say which parents have met their condition and which have not. Returns "" if one parent is enough to start the
+    job. `met` has the oldest runs first, and those count."""
+    if dependency.alone:
+        return ""
+    done = {run.job: run for run in reversed(met)}
+    left = [name for name in dependency.names if name not in done]
+    return f"Done: {_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left)}."

@@ -1,0 +1,184 @@
+"""The routes of the history as a whole."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import integer
+from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.shapes import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
+from dkronpy.cluster.leader.maintenance import retention_of
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
+from dkronpy.core.model.runs.execution import Execution, Reason, execution_id
+from dkronpy.storage.catalog.job_names import job_name
+from dkronpy.storage.history.contract import Query
+
+# ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
+
+MAX_JOBS: Final = 200
+MAX_RECENT: Final = 50
+MAX_RUNS: Final = 5000
+_AT_ONCE: Final = 8
+"""How many queries are sent to the history at the same time."""
+_MS: Final = 1_000_000
+
+
+class TickShape(msgspec.Struct, frozen=True, gc=False):
+    """An execution as a mark in a chart."""
+
+    id: str
+    state: ExecutionState
+    at: Timestamp | None
+    """When it started, or should have."""
+    seconds: float | None
+    """How long it ran; null if it did not run, or still does."""
+
+
+class HistoryColumnsShape(msgspec.Struct, frozen=True):
+    """A job's executions as columns. Times are in ms since 1970; null means never."""
+
+    more: bool
+    """Whether there are more."""
+    id: list[str]
+    state: list[ExecutionState]
+    attempt: list[int]
+    count: list[int]
+    fire: list[Int64 | None]
+    decided: list[Int64 | None]
+    started: list[Int64 | None]
+    finished: list[Int64 | None]
+    start_delay: list[Int64 | None]
+    """How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not
+    start."""
+
+
+class HistoryRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._executions = context.executions
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/recent", self.recent),
+            web.get("/v1/jobs/{job}/history", self.of_job),
+        ]
+
+    @needs(Need.VIEW)
+    async def recent(self, request: web.Request) -> web.Response:
+        """Return the latest executions of each job, newest first. Unknown jobs have none."""
+        names = list(dict.fromkeys(request.query.getall("job", ())))
+        if len(names) > MAX_JOBS:
+            raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
+        limit = integer(request, "limit", 15, least=1, most=MAX_RECENT)
+        turn, visibility = asyncio.Semaphore(_AT_ONCE), self._context.visibility(request)
+
+        async def ticks(name: str) -> list[TickShape]:
+            job = job_name(self._context.services.mirror, name)
+            if not visibility.sees(job):
+                return []
+            async with turn:
+                executions, _ = await self._executions.page(Query(job=job), limit=limit)
+            return [_tick(execution) for execution in executions]
+
+        executions = await asyncio.gather(*(ticks(name) for name in names))
+        return answer(request, dict(zip(names, executions, strict=True)))
+
+    @needs(Need.VIEW)
+    async def of_job(self, request: web.Request) -> web.Response:
+        """Return the job's latest executions as columns, newest first, without the fires of a shadow."""
+        name = self._context.job(request.match_info["job"]).value.name
+        limit = integer(request, "limit", 2000, least=1, most=MAX_RUNS)
+        executions, complete = await self._executions.newest(Query(job=name), limit)
+        counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
+        response = answer(request, _columns(counted, more=not complete))
+        response.enable_compression()
+        return response
+
+
+def _tick(execution: Execution) -> TickShape:
+    seconds = None
+    if execution.started is not None and execution.finished is not None:
+        seconds = (execution.finished - execution.started) / 1e9
+    return TickShape(
+        id=execution_id(execution.group, execution.attempt, execution.node),
+        state=execution.state,
+        at=time_or_null(execution.started or execution.fire or execution.group),
+        seconds=seconds,
+    )
+
+
+def _columns(executions: list[Execution], *, more: bool) -> HistoryColumnsShape:
+    return HistoryColumnsShape(
+        more=more,
+        id=[execution_id(e.group, e.attempt, e.node) for e in executions],
+        state=[e.state for e in executions],
+        attempt=[e.attempt for e in executions],
+        count=[e.count for e in executions],
+        fire=[_ms(e.fire or e.group) for e in executions],
+        decided=[_ms(e.decided) for e in executions],
+        started=[_ms(e.started) for e in executions],
+        finished=[_ms(e.finished) for e in executions],
+        start_delay=[None if e.start_delay is None else e.start_delay // _MS for e in executions],
+    )
+
+
+def _ms(ns: int | None) -> int | None:
+    return ns // _MS if ns else None
+
+
+# ---- GET /v1/retention: how much the history keeps.
+
+
+class RetentionShape(msgspec.Struct, frozen=True):
+    """How much the history keeps of each job. `null` means no limit."""
+
+    count: int | None
+    """Runs, and as many skipped or missed fires."""
+    age: float | None
+    """In seconds, from the end of a run."""
+    size: int | None
+    """Bytes of output of all runs together."""
+    failed_count: int | None
+    """Failed runs; `null` if `count` applies to them."""
+    failed_age: float | None
+    """In seconds, for failed runs; `null` if `age` applies to them."""
+    output: int | None
+    """Bytes of each run's output, from its end."""
+    max_runs: int | None
+    """The most runs of a job that the history inside a store keeps, whatever the other limits are."""
+    max_output: int | None
+    """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
+
+
+class RetentionRoutes:
+    def __init__(self, context: Context) -> None:
+        self._services = context.services
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/retention", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        kept, history = retention_of(self._services.settings()), self._services.history
+        shape = RetentionShape(
+            count=_limit(kept.count, MOST_RUNS),
+            age=seconds_or_null(kept.age),
+            size=kept.size,
+            failed_count=kept.failed_count,
+            failed_age=seconds_or_null(kept.failed_age),
+            output=_limit(kept.output, NO_LIMIT),
+            max_runs=history.max_runs,
+            max_output=history.max_output,
+        )
+        return answer(request, shape)
+
+
+def _limit(amount: int, no_limit: int) -> int | None:
+    return None if amount >= no_limit else amount

@@ -1,0 +1,98 @@
+"""POST /v1/jobs/{job}/executions: adds finished executions from another system to the job's history."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Annotated, Any, Final, cast
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import by, needs, writable
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import decode, present, read_body
+from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.requests import parse_execution
+from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.job_names import deleted_until
+
+MAX_IMPORT: Final = 16 << 20
+"""The most bytes in the body of a request."""
+MAX_IMPORT_ERRORS: Final = 100
+"""The most errors in a response."""
+COUNT_WAIT: Final = 30.0
+"""How many seconds the leader has to count the executions."""
+
+
+class ImportedShape(msgspec.Struct, frozen=True):
+    """How many executions were stored."""
+
+    stored: Annotated[int, msgspec.Meta(ge=0)]
+
+
+class ImportRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._requests = context.services.catalog.requests
+        self._history = context.services.history
+        self._auditor = context.services.catalog.auditor
+        self._now = context.services.now
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/jobs/{job}/executions", self.add)]
+
+    @needs(Need.EDIT)
+    async def add(self, request: web.Request) -> web.Response:
+        """Check all executions, then write them. Writing them again changes nothing. With `count`, the job's counters
+        and figures then include them."""
+        name = request.match_info["job"]
+        job = self._context.job(name).value
+        writable(request, job, job)
+        if name in self._mirror.clears or deleted_until(self._mirror, name) is not None:
+            raise Problem(409, f"the history of job {name!r} is being deleted: try again", headers={"Retry-After": "1"})
+        executions, chunks = self._checked(decode(await read_body(request.clone(client_max_size=MAX_IMPORT))), name)
+        await self._history.write(executions, chunks)
+        self._auditor.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
+        if present(request, "count"):
+            try:
+                async with asyncio.timeout(COUNT_WAIT):
+                    await self._requests.count(name, executions)
+            except TimeoutError:
+                raise Problem(
+                    503,
+                    "the executions are stored, but no server leads and counts them: add them again, and each is "
+                    "counted once",
+                    headers={"Retry-After": "1"},
+                ) from None
+        return answer(request, ImportedShape(len(executions)))
+
+    def _checked(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
+        if not isinstance(data, list):
+            raise invalid(("", "the body must be a JSON list of executions"))
+        executions: list[Execution] = []
+        chunks: list[OutputChunk] = []
+        errors: list[tuple[str, str]] = []
+        in_flight = self._mirror.executions.get(job, {})
+        for index, item in enumerate(cast("list[object]", data)):
+            try:
+                execution, chunk = parse_execution(item, job)
+                if execution.group > self._now():
+                    raise SpecError(
+                        [("group", "is in the future: write the time when the run was due, in ns since 1970")]
+                    )
+                if execution.key in in_flight:
+                    raise SpecError([("", "can't be imported: the cluster is running it")])
+            except SpecError as error:
+                errors.extend((f"[{index}].{field}".rstrip("."), message) for field, message in error.errors)
+                if len(errors) >= MAX_IMPORT_ERRORS:
+                    break
+            else:
+                executions.append(execution)
+                chunks += [] if chunk is None else [chunk]
+        if errors:
+            raise invalid(*errors[:MAX_IMPORT_ERRORS])
+        return executions, chunks

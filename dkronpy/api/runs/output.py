@@ -1,0 +1,157 @@
+"""GET /v1/jobs/{job}/executions/{execution}/output: an execution's stored output, or a live stream of it."""
+
+from __future__ import annotations
+
+import asyncio
+import codecs
+import logging
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import integer, present
+from dkronpy.api.base.responses import encode
+from dkronpy.api.base.shapes import execution_shape
+from dkronpy.api.base.streams import Stream, sent_event
+from dkronpy.api.runs.executions import found_execution
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import Execution, execution_id
+from dkronpy.core.model.runs.output_marks import OutputMarks
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.mirror import Change
+from dkronpy.storage.history.contract import HistoryError, StoredOutput
+
+log = logging.getLogger(__name__)
+
+_PIECE: Final = 1 << 18
+"""How many bytes are read from the history at a time."""
+_PATIENCE: Final = 5.0
+"""How many seconds a stream waits for the rest of the output after the execution has ended. The output is stored
+shortly after the end is known, or never if the node lost it."""
+
+
+class OutputRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._history = context.services.history
+        self._feed = context.services.catalog.feed
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/jobs/{job}/executions/{execution}/output", self.get)]
+
+    @needs(Need.OUTPUT)
+    async def get(self, request: web.Request) -> web.StreamResponse:
+        execution = await found_execution(self._context, request)
+        key = execution.key
+        offset = integer(request, "offset", 0, least=-(2**53))
+        if present(request, "follow") and request.method == "GET":
+            resumed = request.headers.get("Last-Event-ID", "")
+            if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
+                offset = int(resumed)
+            times = present(request, "times")
+            return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
+        await self._context.executions.settled([execution])
+        return await self._whole(request, key, offset)
+
+    async def _whole(self, request: web.Request, key: Key, offset: int) -> web.StreamResponse:
+        """Return the stored output from the offset up to the first gap, byte for byte. A long one is sent in parts."""
+        piece = await self._read(key, offset)
+        end = piece.start + len(piece.data)
+        headers = {
+            "Content-Type": "text/plain; charset=utf-8",
+            "X-Content-Type-Options": "nosniff",
+            "X-Output-Start": str(piece.start),
+            "X-Output-Size": str(piece.size),
+        }
+        if end >= piece.size:
+            return web.Response(body=piece.data, headers=headers)
+        response = web.StreamResponse(headers=headers)
+        await self._context.streams.begin(request, response)
+        if request.method == "HEAD":
+            return response
+        try:
+            while piece.data:
+                await response.write(piece.data)
+                piece = await self._read(key, end)
+                if piece.start != end:
+                    break
+                end += len(piece.data)
+        except HistoryError as error:  # too late for another status: the client sees that the end is missing
+            log.warning("can't read the rest of an output: %s", error, extra={"job": key[0]})
+            if request.transport is not None:
+                request.transport.abort()
+        return response
+
+    async def _follow(self, stream: Stream, key: Key, offset: int, *, times: bool) -> None:
+        """Send the output in order, without gaps or repeats, then the record of the finished execution.
+
+        An event's id is the offset at which to resume. An incomplete character is held back until its other bytes
+        arrive. With `times`, the time stamps come before the record, unless the output lacks its end or was
+        replaced."""
+        decoder = codecs.getincrementaldecoder("utf-8")("replace")
+        clock = asyncio.get_running_loop().time
+        patient_until = clock() + _PATIENCE
+        with self._changes(key) as changed:
+            alive = True
+            while alive:
+                execution = await self._context.executions.get(key)
+                over = execution is None or execution.state.final
+                before = offset
+                while (piece := await self._read(key, offset)).data:
+                    if piece.start != offset:
+                        decoder.reset()
+                    held = len(decoder.getstate()[0])
+                    text = decoder.decode(piece.data)
+                    offset = piece.start + len(piece.data)
+                    await self._send(stream, piece.start - held, text, offset - len(decoder.getstate()[0]))
+                if not over or offset != before:
+                    patient_until = clock() + _PATIENCE
+                offset = max(offset, 0)
+                if execution is None or (over and (offset >= execution.output_size or clock() > patient_until)):
+                    held = len(decoder.getstate()[0])
+                    await self._send(stream, offset - held, decoder.decode(b"", final=True), offset)
+                    if times and execution is not None and execution.output_marks and offset == execution.output_size:
+                        await stream.write(sent_event("times", _times(execution), str(offset)))
+                    record = None if execution is None else execution_shape(execution, None, with_output=False)
+                    await stream.write(sent_event("end", encode(record), str(offset)))
+                    return
+                alive = await stream.wait(changed)
+
+    @contextmanager
+    def _changes(self, key: Key) -> Generator[asyncio.Event]:
+        """Yield an event that is set whenever the execution's output or record changes."""
+        job, group, attempt, node = key
+        id = execution_id(group, attempt, node)
+
+        def listen(changes: Sequence[Change]) -> None:
+            if any(change.kind == "runs" and change.name == job and change.key == id for change in changes):
+                changed.set()
+
+        with self._feed.follow(key) as changed:
+            unsubscribe = self._mirror.subscribe(listen)
+            try:
+                yield changed
+            finally:
+                unsubscribe()
+
+    @staticmethod
+    async def _send(stream: Stream, offset: int, text: str, following: int) -> None:
+        if text:
+            await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(following)))
+
+    async def _read(self, key: Key, offset: int) -> StoredOutput:
+        return await self._history.output(*key, offset=offset, limit=_PIECE)
+
+
+def _times(execution: Execution) -> bytes:
+    """Return the data of the event `times`."""
+    decoded = OutputMarks.decode(execution.output_marks)
+    marks = [{"line": line, "time": rfc3339(second * SECOND)} for line, second in decoded.marks]
+    return encode({"lines": decoded.lines, "precision_seconds": decoded.step, "marks": marks})

@@ -1,0 +1,1 @@
+"""The commands for roles, tokens and sessions."""

@@ -1,0 +1,187 @@
+"""`dkron role …`: what the holders of tokens, and members of the identity provider's groups, may do."""
+
+from __future__ import annotations
+
+from argparse import BooleanOptionalAction
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Column, Field, Listing, pairs
+from dkronpy.cli.base.parser import add_command, add_group, add_pairs
+from dkronpy.cli.base.terminal import show_time
+from dkronpy.client import NotFound
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Role
+
+_MORE: Final = """\
+A role covers all jobs, or those that meet every condition: --job, --owner and
+--metadata. In these and the other values, * stands for any text.
+
+The jobs of an editor may be limited by --executor, --user and --tag.
+
+Channels and concurrency groups that are named like a role's jobs belong to its
+team. Jobs may use those of their team and those of no team, unless --channel
+or --concurrency-group names others."""
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "role", "manage roles: who may see, run and write which jobs")
+    add_command(group, "list", list_roles, "list the roles")
+    show = add_command(group, "show", show_role, "show a role")
+    create = add_command(
+        group,
+        "create",
+        create_role,
+        "create a role",
+        more=_MORE,
+        examples=[
+            "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
+            "dkron role create support --level viewer --output",
+        ],
+    )
+    create.add_argument("--level", required=True, choices=["viewer", "runner", "editor", "admin"])
+    create.add_argument("--job", action="append", metavar="JOB", help="cover jobs with this name; repeatable")
+    create.add_argument("--owner", action="append", metavar="OWNER", help="cover jobs of this owner; repeatable")
+    add_pairs(create, "--metadata", "cover jobs with this metadata")
+    create.add_argument("--output", action=BooleanOptionalAction, help="show output (default: all but viewers see it)")
+    create.add_argument("--executor", action="append", metavar="EXECUTOR", help="jobs may use this one; repeatable")
+    create.add_argument("--user", action="append", metavar="USER", help="jobs may run as this user; repeatable")
+    add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
+    create.add_argument("--channel", action="append", metavar="CHANNEL", help="jobs may notify this one; repeatable")
+    create.add_argument(
+        "--concurrency-group", action="append", metavar="GROUP", help="jobs may name this one; repeatable"
+    )
+    create.add_argument(
+        "--group",
+        action="append",
+        metavar="GROUP",
+        help="members of this group of the identity provider have the role; repeatable",
+    )
+    create.add_argument("--description", default="", metavar="TEXT")
+    create.add_argument("--replace", action="store_true", help="replace the role if it exists")
+    delete = add_command(group, "delete", delete_role, "delete a role that no token has")
+    for command in (show, create, delete):
+        command.add_argument("role", metavar="ROLE")
+
+
+_LISTING: Final = Listing(
+    (
+        Column("NAME", lambda role: role["name"], whole=True),
+        Column("LEVEL", lambda role: role["level"]),
+        Column("JOBS", lambda role: _jobs(role)),
+        Column("LIMITS", lambda role: _limits(role), rank=1),
+        Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], rank=2),
+    ),
+    (
+        "name",
+        "level",
+        "jobs",
+        "owners",
+        "metadata",
+        "output",
+        "executors",
+        "users",
+        "tags",
+        "groups",
+        "description",
+        "channels",
+        "concurrency_groups",
+    ),
+)
+
+
+def _jobs(role: Role) -> str:
+    """Say which jobs a role covers."""
+    parts = [
+        ", ".join(role["jobs"]),
+        f"of {' or '.join(role['owners'])}" if role["owners"] else "",
+        f"with {pairs(role['metadata'])}" if role["metadata"] else "",
+    ]
+    return " ".join(filter(None, parts)) or "all"
+
+
+def _limits(role: Role) -> str:
+    """Say what the jobs of an editor may be."""
+    parts = [
+        f"executor {' or '.join(role['executors'])}" if role["executors"] else "",
+        f"user {' or '.join(role['users'])}" if role["users"] else "",
+        f"tags {pairs(role['tags'])}" if role["tags"] else "",
+        f"channel {' or '.join(channels)}" if (channels := role.get("channels")) else "",
+        f"concurrency group {' or '.join(groups)}" if (groups := role.get("concurrency_groups")) else "",
+    ]
+    return ", ".join(filter(None, parts))
+
+
+def in_words(role: Role) -> str:
+    """Say what a role allows."""
+    limits = f"; only {_limits(role)}" if _limits(role) else ""
+    jobs = "all jobs" if _jobs(role) == "all" else f"jobs {_jobs(role)}"
+    return f"{role['level']} of {jobs}{limits}"
+
+
+def list_roles(context: Context, _arguments: Namespace) -> Exit:
+    context.output.rows(context.client.roles(), _LISTING, "No roles.")
+    return Exit.OK
+
+
+def show_role(context: Context, arguments: Namespace) -> Exit:
+    role = context.client.role(arguments.role)
+    output = {None: "", True: "shown", False: "hidden"}[role["output"]]
+    changed = "" if role["built_in"] else f"{show_time(role['updated_at'])} by {role['updated_by']}"
+    context.output.fields(
+        role,
+        [
+            Field("Role", role["name"]),
+            Field("Description", role["description"]),
+            Field("Level", role["level"]),
+            Field("Jobs", _jobs(role)),
+            Field("Output", output),
+            Field("Limits", _limits(role)),
+            Field("Groups", ", ".join(role["groups"])),
+            Field("Changed", changed or "never: it is built in"),
+        ],
+    )
+    return Exit.OK
+
+
+def create_role(context: Context, arguments: Namespace) -> Exit:
+    name = arguments.role
+    if not arguments.replace and _exists(context, name):
+        raise CommandError(f"role {name} already exists: change it with --replace, which replaces all of it")
+    role = {
+        "level": arguments.level,
+        "description": arguments.description,
+        "jobs": arguments.job or [],
+        "owners": arguments.owner or [],
+        "metadata": dict(arguments.metadata),
+        "output": arguments.output,
+        "executors": arguments.executor or [],
+        "users": arguments.user or [],
+        "tags": dict(arguments.tag),
+        "groups": arguments.group or [],
+    }
+    used = {"channels": arguments.channel, "concurrency_groups": arguments.concurrency_group}
+    role |= {field: names for field, names in used.items() if names}  # servers of 0.2.0 refuse these fields
+    made = context.client.put_role(name, role)
+    if made["level"] == "editor" and _jobs(made) != "all" and not made["users"]:
+        context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")
+    context.output.done(made, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}")
+    return Exit.OK
+
+
+def _exists(context: Context, name: str) -> bool:
+    try:
+        context.client.role(name)
+    except NotFound:
+        return False
+    return True
+
+
+def delete_role(context: Context, arguments: Namespace) -> Exit:
+    context.output.done(context.client.delete_role(arguments.role), f"Deleted role {arguments.role}.")
+    return Exit.OK

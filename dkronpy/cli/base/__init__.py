@@ -1,0 +1,1 @@
+"""What all commands share: parsing arguments, reading files and printing results."""

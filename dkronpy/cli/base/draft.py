@@ -1,0 +1,90 @@
+"""Lets the user edit a text in an editor, and keeps it if it can't be used."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.files import read_argument
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from dkronpy.cli.base.context import Context
+
+
+class EditedFile:
+    """A YAML file that the user edits. When an error ends the `with` block, a changed file stays, and its name is
+    printed."""
+
+    def __init__(self, context: Context, name: str, text: str) -> None:
+        self.text = text
+        self._first = _content(text)
+        self._context = context
+        descriptor, path = tempfile.mkstemp(prefix=f"dkron-{name}-", suffix=".yml")
+        os.close(descriptor)
+        self._path = Path(path)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None and self.unsaved:
+            self._context.note(f"dkron: your text is in {self._path}; `dkron apply` can write it later")
+        else:
+            self._path.unlink()
+
+    @property
+    def unsaved(self) -> bool:
+        """Whether the file has other content than at first. An empty file has none."""
+        return _content(self._path.read_text("utf-8", "replace")) not in ("", self._first)
+
+    def edit(self, remarks: Sequence[str]) -> bool:
+        """Open the editor with remarks above the text. Returns whether the user has changed the text, or deleted the
+        remarks."""
+        head = [f"# {line}\n" for line in remarks]
+        self._path.write_text("".join(head) + self.text, "utf-8")
+        _open_editor(self._path)
+        before, lines = _content(self.text), read_argument(str(self._path)).splitlines(keepends=True)
+        self.text = "".join(line for line in lines if line not in head)
+        after = _content(self.text)
+        return bool(after) and (after != before or not {*head} & {*lines})
+
+
+def _content(text: str) -> str:
+    """Return the text without comments and empty lines."""
+    return "\n".join(line for line in text.splitlines() if line.strip() and not line.startswith("#"))
+
+
+def _open_editor(path: Path) -> None:
+    """Open a file in the user's editor, and wait until it is closed. Raises CommandError."""
+    command = _editor()
+    before = signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the editor
+    try:
+        code = subprocess.run([*command, str(path)], check=False).returncode
+    except OSError as error:
+        raise CommandError(f"cannot start the editor {command[0]}: {error.strerror}", Exit.USAGE) from error
+    finally:
+        signal.signal(signal.SIGINT, before)
+    if code:
+        raise CommandError(f"nothing was changed: the editor {command[0]} ended with exit code {code}")
+
+
+def _editor() -> Sequence[str]:
+    for variable in ("VISUAL", "EDITOR"):
+        try:
+            if command := shlex.split(os.environ.get(variable, "")):
+                return command
+        except ValueError as error:
+            raise CommandError(f"{variable} is not a command: {error}", Exit.USAGE) from error
+    for program in ("vi", "nano"):
+        if shutil.which(program):
+            return [program]
+    raise CommandError("there is no editor: set EDITOR to the command that starts yours", Exit.USAGE)

@@ -1,0 +1,60 @@
+"""Files named on the command line; `-` is standard input."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.util.files.text import STANDARD_INPUT, decoded, read_bytes
+
+_SUFFIXES: Final = (".yml", ".yaml", ".json")
+
+
+def documents_in(name: str) -> list[str]:
+    """Return the file with this name, or the YAML and JSON files in this directory. Raises CommandError."""
+    path = Path(name)
+    if name == "-" or not path.is_dir():
+        return [name]
+    paths = sorted(
+        file
+        for file in path.rglob("*")
+        if file.suffix.lower() in _SUFFIXES
+        and (file.is_file() or not file.exists())  # reading reports a broken link
+        and not any(part.startswith(".") for part in file.relative_to(path).parts)
+    )
+    if not paths:
+        raise CommandError(f"{name} has no {', '.join(_SUFFIXES[:-1])} or {_SUFFIXES[-1]} files", Exit.USAGE)
+    return [str(file) for file in paths]
+
+
+def display_name(name: str) -> str:
+    """Return what messages call the file."""
+    return STANDARD_INPUT if name == "-" else name
+
+
+def read_data(name: str) -> bytes:
+    """Return the file's content. Raises OSError and ValueError."""
+    if name == "-":
+        return read_bytes(sys.stdin.buffer)
+    with Path(name).open("rb") as file:
+        return read_bytes(file)
+
+
+def read_text(name: str) -> str:
+    """Return the file's text. Raises OSError, or ValueError with the file's name."""
+    try:
+        return decoded(read_data(name))
+    except ValueError as error:
+        raise ValueError(f"{display_name(name)}: {error}") from None
+
+
+def read_argument(name: str) -> str:
+    """Return the file's text. Raises CommandError if it can't be read."""
+    try:
+        return read_text(name)
+    except OSError as error:
+        raise CommandError(f"cannot read {display_name(name)}: {error.strerror}", Exit.USAGE) from error
+    except ValueError as error:
+        raise CommandError(str(error), Exit.USAGE) from error

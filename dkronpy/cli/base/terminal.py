@@ -1,0 +1,200 @@
+"""Writing for people: the terminal, a progress line, and times."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+import unicodedata
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
+from itertools import accumulate
+from typing import Any, Final, Self, TypeVar
+
+from dkronpy.core.values.units import parse_period, show_span
+
+# ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
+
+_UNLIMITED = 200
+"""The width if there is no terminal."""
+_SIZE = (80, 25)
+"""The size if the terminal doesn't report one."""
+_COLOURS = ("red", "green", "yellow", "blue", "magenta", "cyan")
+_CODES = {
+    "bold": 1,
+    "dim": 2,
+    **{name: 31 + number for number, name in enumerate(_COLOURS)},
+    **{f"bright_{name}": 91 + number for number, name in enumerate(_COLOURS)},
+}
+"""The parameters of the escape sequences."""
+
+
+class Terminal:
+    """Standard output. The environment variables COLUMNS, LINES, NO_COLOR and FORCE_COLOR override what it reports."""
+
+    @property
+    def size(self) -> tuple[int, int]:
+        """Columns and lines."""
+        measured = os.get_terminal_size(sys.stdout.fileno()) if sys.stdout.isatty() else (_UNLIMITED, 0)
+        given = (os.environ.get(name, "") for name in ("COLUMNS", "LINES"))
+        columns, lines = (int(text) if text.isdecimal() else 0 for text in given)
+        return columns or measured[0] or _SIZE[0], lines or measured[1] or _SIZE[1]
+
+    @cached_property
+    def colours(self) -> bool:
+        if os.environ.get("NO_COLOR"):
+            return False
+        return bool(os.environ.get("FORCE_COLOR")) or (
+            sys.stdout.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
+        )
+
+    def styled(self, text: str, style: str) -> str:
+        """Apply a style if the terminal has colours."""
+        return f"\x1b[{_CODES[style]}m{text}\x1b[0m" if style and text and self.colours else text
+
+
+def width(text: str) -> int:
+    """Return how many columns a text takes."""
+    return len(text) if text.isascii() else sum(map(_columns, text))
+
+
+def shortened(text: str, size: int) -> str:
+    """Return the start of a text and an ellipsis, in exactly `size` columns."""
+    start = text[: _fitting(text, size - 1)]
+    return f"{start}…{' ' * (size - 1 - width(start))}"
+
+
+def wrapped(text: str, size: int) -> list[str]:
+    """Break a line of text into lines of at most `size` columns, between words if possible."""
+    lines: list[str] = []
+    while width(text) > size:
+        end = max(_fitting(text, size), 1)
+        blank = text.rfind(" ", 0, end + 1)
+        if text[: max(blank, 0)].strip():
+            end = blank
+        lines.append(text[:end].rstrip())
+        text = text[end:].lstrip()
+    return [*lines, text]
+
+
+def _fitting(text: str, size: int) -> int:
+    """Return how many characters of a text fit into `size` columns."""
+    if text.isascii():
+        return min(len(text), size)
+    for number, taken in enumerate(accumulate(map(_columns, text))):
+        if taken > size:
+            return number
+    return len(text)
+
+
+def _columns(character: str) -> int:
+    """Return how many columns a character takes. Those that combine with another one take none."""
+    if unicodedata.category(character) in ("Mn", "Me", "Cf"):
+        return 0
+    return 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
+
+
+# ---- A progress line on standard error, shown only on a terminal.
+
+_INTERVAL: Final = 0.2
+"""Seconds between two updates."""
+
+
+T = TypeVar("T")
+
+
+class Progress:
+    """Shows a counter while the `with` block runs, and clears the line at its end."""
+
+    def __init__(self, label: str) -> None:
+        self._label = label
+        self._shown = 0.0
+        self._width = 0
+        self._counted = 0
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._show("")
+
+    def update(self, done: int, total: int | None = None) -> None:
+        if sys.stderr.isatty() and time.monotonic() - self._shown >= _INTERVAL:
+            self._shown = time.monotonic()
+            self._show(f"{self._label} {done}" + (f"/{total}" if total is not None else ""))
+
+    def count(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
+        """Yield the items, and show how many this line has counted, also in earlier calls."""
+        for item in items:
+            yield item
+            self._counted += 1
+            self.update(self._counted, total)
+
+    def _show(self, text: str) -> None:
+        if text or self._width:
+            sys.stderr.write(f"\r{text.ljust(self._width)}" + ("" if text else "\r"))
+            sys.stderr.flush()
+            self._width = len(text)
+
+
+# ---- Parse times on the command line, and format times and durations for people.
+
+WHEN = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), or now"
+
+
+def parse_when(text: str, now: datetime) -> str:
+    """Parse a time in one of the forms of `WHEN`, and return it as RFC 3339 in UTC. Raises ValueError."""
+    written = text.strip()
+    try:
+        if written == "now":
+            time = now
+        elif written[:1] == "+":
+            time = now + _span(written[1:])
+        elif written[4:5] == "-":
+            time = datetime.fromisoformat(written)
+        else:
+            time = now - _span(written.removeprefix("-"))
+        return time.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    except (ValueError, OverflowError) as error:
+        raise ValueError(f"{text!r} is not a time: write {WHEN}") from error
+
+
+def _span(text: str) -> timedelta:
+    return timedelta(microseconds=parse_period(text) // 1000)
+
+
+def show_time(text: str | None) -> str:
+    """Format an RFC 3339 time to the second in this machine's time zone; `-` for none."""
+    return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M:%S}" if text else "-"
+
+
+def show_relative(text: str | None, now: datetime) -> str:
+    """Format an RFC 3339 time relative to now: `in 5m`, `2h 5m ago`; `-` for none."""
+    if not text:
+        return "-"
+    seconds = (datetime.fromisoformat(text) - now).total_seconds()
+    if abs(seconds) < 1:
+        return "now"
+    return f"in {show_span(seconds)}" if seconds > 0 else f"{show_span(-seconds)} ago"
+
+
+def show_elapsed(start: str | None, end: str | None, now: datetime) -> str:
+    """Format how long something took, or has taken so far."""
+    if not start:
+        return "-"
+    until = datetime.fromisoformat(end) if end else now
+    return show_span(max(0.0, (until - datetime.fromisoformat(start)).total_seconds()))
+
+
+def show_blackout(blackout: dict[str, str]) -> str:
+    """Format a period in which nothing happens."""
+    if blackout.get("schedule"):
+        zone = f" ({blackout['timezone']})" if blackout.get("timezone") else ""
+        return f"{blackout['schedule']} for {blackout.get('duration')}{zone}"
+    return f"{blackout.get('start')} to {blackout.get('end')}"
+
+
+def show_escalation(escalation: dict[str, Any] | None) -> str:
+    """Format who is told next; empty if nobody is."""
+    return f"to {', '.join(escalation['to'])} if nobody takes it within {escalation['after']}" if escalation else ""

@@ -1,0 +1,34 @@
+"""Writes YAML."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import yaml
+
+from dkronpy.util.files.documents import RESOLVERS, UNSEEN
+
+_Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+
+
+def to_yaml(data: object) -> str:
+    """Return one YAML document. Keys keep their order; texts of several lines become blocks."""
+    return yaml.dump(
+        data, None, _BlockDumper, sort_keys=False, allow_unicode=True, default_flow_style=False, width=2**31 - 1
+    )
+
+
+class _BlockDumper(_Dumper):
+    """Writes texts of several lines as literal blocks."""
+
+
+def _write_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
+    style = "|" if "\n" in text else '"' if text.strip(UNSEEN) != text else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
+
+
+_BlockDumper.add_representer(str, _write_text)
+_BlockDumper.add_multi_representer(StrEnum, lambda dumper, choice: _write_text(dumper, choice.value))
+for _kind, _pattern, _first in RESOLVERS:  # so that the dumper knows which texts to quote
+    _BlockDumper.add_implicit_resolver(f"tag:yaml.org,2002:{_kind}", _pattern, _first)

@@ -1,0 +1,62 @@
+"""`dkron agent`: run a node."""
+
+from __future__ import annotations
+
+import os
+import signal
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.agent_options import add_agent_command, load_config
+from dkronpy.cli.base.parser import make_parser
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Parser, Subcommands
+
+_ABOUT: Final = "run a node; with --server it is also a server"
+_MORE: Final = """\
+Every option can also be set as an environment variable (DKRON_HTTP_ADDR for
+--http-addr) or as a key in dkron.yml, .json or .toml in /etc/dkron, ~/.dkron or
+./config. Options override variables, and variables override the file.
+
+Signals: HUP reloads the configuration. QUIT logs what runs and what comes next.
+USR1 makes a server look for trigger files. TERM stops the agent; its jobs keep
+running. A second TERM stops it at once."""
+_EXAMPLES: Final = (
+    "dkron agent --server",
+    "dkron agent --server --http-addr :8080 --http-token-file /etc/dkron/tokens",
+    "dkron agent --join 10.0.0.1 --tag role=web",
+)
+
+
+def add_commands(commands: Subcommands) -> None:
+    add_agent_command(commands, "agent", run_agent, _ABOUT, _described, "agent_arguments")
+
+
+def _described() -> Parser:
+    from dkronpy.cluster.config import add_agent_arguments
+
+    parser = make_parser("dkron agent", _ABOUT, _MORE, _EXAMPLES)
+    add_agent_arguments(parser)
+    return parser
+
+
+def run_agent(_context: Context, arguments: Namespace) -> int:
+    """Run the node until it is stopped. Returns its exit code."""
+    from dkronpy.cli.cluster.agent_requirements import check_requirements
+    from dkronpy.cluster import config
+
+    options: list[str] = arguments.agent_arguments
+    hung_up: list[int] = []
+    # These signals must not end the process before the node is up. The node looks for triggers once it starts.
+    signal.signal(signal.SIGHUP, lambda number, _: hung_up.append(number))
+    for number in (signal.SIGUSR1, signal.SIGQUIT):
+        signal.signal(number, lambda _number, _frame: None)
+    loaded = load_config(options)
+    check_requirements(loaded.settings)
+
+    from dkronpy import agent
+
+    return agent.run(loaded, reload=lambda: config.load(options, os.environ), hung_up=lambda: bool(hung_up))

@@ -1,0 +1,73 @@
+"""Checks what an agent needs from Python and from Linux and has no substitute for.
+
+This comes before the agent's modules are imported, because some of them would fail with a traceback. The runner checks
+the rest when it starts (`prove_start` in `runner/shell.py`).
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import closing
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import CommandError
+from dkronpy.cluster.config import Backend
+
+if TYPE_CHECKING:
+    from dkronpy.cluster.config import Settings
+
+_MODULES: Final = {"ctypes": "libffi", "sqlite3": "SQLite"}
+"""Modules that a Python lacks if it was built without the headers of these libraries."""
+_PROC_FILES: Final = ("/proc/self/stat", "/proc/self/mounts", "/proc/sys/kernel/random/boot_id")
+_OLDEST_SQLITE: Final = (3, 25)  # the first with window functions
+
+
+def check_requirements(settings: Settings) -> None:
+    """Raises CommandError with what is missing and how to get it."""
+    for module, library in _MODULES.items():
+        try:
+            import_module(module)
+        except ImportError as error:
+            raise CommandError(
+                f"{sys.executable} has no module {module} ({error}): use a Python that was built with {library}"
+            ) from error
+    for path in _PROC_FILES:
+        if not os.access(path, os.R_OK):
+            raise CommandError(
+                f"an agent needs Linux and its /proc, but can't read {path}: mount all of /proc (in a systemd unit, "
+                "remove ProcSubset)"
+            )
+    _check_capabilities()
+    if settings.server and (settings.backend is Backend.EMBEDDED or settings.history_file is not None):
+        _check_sqlite()
+
+
+def _check_capabilities() -> None:
+    from dkronpy.runner.system.rights import withhold
+
+    try:
+        withhold()
+    except OSError as error:
+        raise CommandError(
+            f"the agent can't keep its capabilities from jobs ({error.strerror}): allow the system calls capget and "
+            "capset in its seccomp profile"
+        ) from error
+
+
+def _check_sqlite() -> None:
+    import sqlite3
+
+    oldest = ".".join(map(str, _OLDEST_SQLITE))
+    refusal = CommandError(
+        f"a server needs SQLite {oldest} or newer with its JSON functions, but {sys.executable} has "
+        f"{sqlite3.sqlite_version}: use another Python, such as one from uv or conda-forge"
+    )
+    if sqlite3.sqlite_version_info < _OLDEST_SQLITE:
+        raise refusal
+    with closing(sqlite3.connect(":memory:")) as connection:
+        try:
+            connection.execute("SELECT json('1')")
+        except sqlite3.OperationalError as error:
+            raise refusal from error

@@ -1,0 +1,259 @@
+"""`dkron backup` and `dkron restore`: access the store and the history directly, with the agent's options."""
+
+from __future__ import annotations
+
+import time
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from dkronpy.cli.base.agent_options import add_agent_command, load_config
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import plain
+from dkronpy.cli.base.parser import make_parser
+from dkronpy.cli.base.terminal import Progress
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Awaitable, Callable, Coroutine, Sequence
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Parser, Subcommands
+    from dkronpy.cluster.config import Settings
+    from dkronpy.storage.backup.file import End
+    from dkronpy.storage.catalog.writers.secrets import Sealing
+    from dkronpy.storage.history.contract import History
+    from dkronpy.storage.store.contract import Store
+
+_T = TypeVar("_T")
+
+_BACKUP: Final = "back up a cluster's jobs, state and history to a file"
+_RESTORE: Final = "restore a backup into a store that no server uses"
+_MORE: Final = """\
+Takes the options of `dkron agent` that locate the store and the history. Its
+environment variables and configuration file (--config) apply too.
+"""
+_MORE_BACKUP: Final = f"""{_MORE}
+The servers can keep running: the backup is a consistent snapshot. Only its
+owner can read FILE."""
+_MORE_RESTORE: Final = f"""{_MORE}
+Checks the file before it writes anything. The store and the history must be
+empty; --overwrite empties them first.
+
+To try out a backup, use --paused: until `dkron unpause`, the servers start
+nothing that the backup holds or that comes due, and send no notifications."""
+_OVERWRITE: Final = "--overwrite"
+_PAUSED: Final = "--paused"
+
+
+def add_commands(commands: Subcommands) -> None:
+    add_agent_command(commands, "backup", run_backup, _BACKUP, _described_backup)
+    add_agent_command(commands, "restore", run_restore, _RESTORE, _described_restore)
+
+
+def _described_backup() -> Parser:
+    from dkronpy.cluster.config import Group, add_agent_arguments
+
+    parser = make_parser("dkron backup", _BACKUP, _MORE_BACKUP, ["dkron backup cluster.dkron"])
+    parser.add_argument("file", metavar="FILE")
+    add_agent_arguments(parser, [Group.STORAGE])
+    return parser
+
+
+def _described_restore() -> Parser:
+    from dkronpy.cluster.config import Group, add_agent_arguments
+
+    parser = make_parser("dkron restore", _RESTORE, _MORE_RESTORE, ["dkron restore cluster.dkron --backend etcd …"])
+    parser.add_argument("file", metavar="FILE")
+    parser.add_argument(_OVERWRITE, action="store_true", help="empty the store and the history first")
+    parser.add_argument(_PAUSED, action="store_true", help="run no job and notify nobody until `dkron unpause`")
+    add_agent_arguments(parser, [Group.STORAGE])
+    return parser
+
+
+def run_backup(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.agent.features import FEATURE_KINDS
+    from dkronpy.agent.stores import membership_of
+    from dkronpy.cluster.replication.files import Stage
+    from dkronpy.storage.backup.file import BackupWriter
+    from dkronpy.storage.backup.take import PAGE, WHOLE, take
+    from dkronpy.storage.catalog.keys import Keys
+    from dkronpy.storage.store.embedded.store import SqliteStore
+
+    path, settings = _located("backup", arguments.words)
+
+    async def work(store: Store, history: History) -> End:
+        with BackupWriter(path) as writer, Progress("lines written:") as progress:
+            await take(
+                store,
+                history,
+                Keys(settings.keyspace, FEATURE_KINDS),
+                writer.write,
+                backend=settings.backend,
+                now=time.time_ns(),
+                page=WHOLE if isinstance(store, SqliteStore) else PAGE,
+                progress=progress.update,
+            )
+            return writer.finish()
+
+    async def of_any_stage() -> End:
+        stage = membership_of(settings).stage
+        if stage is Stage.NEW:
+            raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
+        return await (_of_member(context, settings, work) if stage is Stage.MEMBER else _opened(settings, work))
+
+    end = _run(of_any_stage())
+    context.output.done(
+        {"file": str(path), "values": end.values, "executions": end.executions, "sha256": end.sha256},
+        f"Backed up {end.values} keys and {end.executions} executions to {path}.",
+    )
+    return Exit.OK
+
+
+async def _of_member(context: Context, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]) -> _T:
+    """Call `work` with the store of a server that runs an etcd. If that does not answer, read its files."""
+    from tempfile import TemporaryDirectory
+
+    from dkronpy.cluster.replication.files import DataDirectory
+    from dkronpy.cluster.replication.snapshots import pages_on_disk, write_store
+    from dkronpy.core.model.faults import StartError
+    from dkronpy.storage.store.contract import Unavailable
+    from dkronpy.storage.store.embedded.store import SqliteStore
+
+    try:
+        return await _opened(settings, work)
+    except StartError as error:
+        if not isinstance(error.__cause__, Unavailable):
+            raise
+    with TemporaryDirectory(dir=settings.data_dir) as folder:
+        copy = await write_store(Path(folder), pages_on_disk(DataDirectory(settings.data_dir)))
+        context.note("dkron: this server is stopped, so the backup lacks what other servers have stored since")
+        return await _opened(settings, work, SqliteStore(copy))
+
+
+def run_restore(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.agent.features import FEATURE_KINDS
+    from dkronpy.agent.restore_checks import lacks, unreadable
+    from dkronpy.agent.startup import lock, private_directory
+    from dkronpy.cluster.config import Backend
+    from dkronpy.storage.backup.restore import restore
+    from dkronpy.storage.catalog.keys import Keys
+    from dkronpy.storage.catalog.writing import first_names
+
+    overwrite, paused = _OVERWRITE in arguments.words, _PAUSED in arguments.words
+    paused_at = time.time_ns() if paused else None
+    path, settings = _located("restore", [word for word in arguments.words if word not in (_OVERWRITE, _PAUSED)])
+
+    async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
+        keys, sealing = Keys(settings.keyspace, FEATURE_KINDS), _sealing(settings)
+        with Progress("lines restored:") as progress:
+            done = await restore(
+                path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
+            )
+        return done, await unreadable(store, keys, sealing), await lacks(store, keys, settings)
+
+    async def alone() -> tuple[int, list[str], list[str]]:
+        if settings.backend is not Backend.EMBEDDED:
+            return await _opened(settings, work)
+        private_directory(settings.data_dir)
+        with lock(settings.data_dir):
+            _leave_cluster(settings, path, overwrite=overwrite)
+            return await _opened(settings, work)
+
+    done, locked, warnings = _run(alone())
+    message = f"Restored {path}: {done} lines."
+    if paused:
+        message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
+    result = {"file": str(path), "lines": done, "paused": paused, "unreadable": locked, "warnings": warnings}
+    context.output.done(result, message)
+    for warning in warnings:
+        context.note(f"dkron: warning: {plain(warning)}")
+    if locked:
+        context.note(
+            f"dkron: warning: no key here decrypts {first_names(locked)}. Start the servers with the old cluster's "
+            f"--encrypt. If it had none, first copy store.key from its data directory to {settings.data_dir}. Without "
+            "the key, you have to set these secrets again."
+        )
+    return Exit.OK
+
+
+def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None:
+    """If the server is one of several, let it continue alone. Raises CommandError, BackupError and OSError."""
+    from dkronpy.agent.stores import membership_of
+    from dkronpy.cluster.replication.files import DataDirectory, Stage
+    from dkronpy.storage.backup.file import read
+
+    membership = membership_of(settings)
+    if membership.stage is Stage.ALONE:
+        return
+    directory = DataDirectory(settings.data_dir)
+    if not membership.cluster:
+        directory.set_store_aside()
+        return
+    if not overwrite:
+        raise CommandError(
+            f"{settings.data_dir} belongs to a cluster: stop all its servers and use --overwrite, which replaces the "
+            "data of all of them, or name another --data-dir"
+        )
+    for _ in read(backup):  # verify it before anything changes
+        pass
+    directory.start_over(membership)
+
+
+def _sealing(settings: Settings) -> Sealing:
+    """Return the keys that a server with these settings would have. Raises StartError and GossipError."""
+    from dkronpy.agent.stores import store_key
+    from dkronpy.cluster.gossip.files import GossipFiles
+    from dkronpy.storage.catalog.writers.secrets import Sealing
+
+    keys = store_key(settings.data_dir, create=False)
+    if settings.encrypt is not None:
+        keys += GossipFiles(settings.data_dir / "gossip").keyring(settings.encrypt).keys
+    return Sealing(lambda: keys)
+
+
+def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
+    """Return the file that the arguments name, and the settings that locate the store and the history."""
+    files: list[str] = []
+    settings = load_config(arguments, files).settings
+    if len(files) != 1:
+        raise CommandError(f"name one file: dkron {command} FILE", Exit.USAGE)
+    return Path(files[0]), settings
+
+
+async def _opened(
+    settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None
+) -> _T:
+    """Open the store, by default that of the settings, and the history. Call `work` with them."""
+    from dkronpy.agent.stores import make_history, make_store, unopened
+    from dkronpy.storage.history.contract import HistoryError
+    from dkronpy.storage.store.contract import StoreError
+
+    async with AsyncExitStack() as stack:
+        store = store or make_store(settings)
+        history = make_history(settings, store)
+        try:
+            await store.open()
+            stack.push_async_callback(store.close)
+            await history.open()
+            stack.push_async_callback(history.close)
+        except (StoreError, HistoryError, OSError) as error:
+            raise unopened(settings, error) from error
+        return await work(store, history)
+
+
+def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
+    """Run a coroutine. Raises CommandError if it fails."""
+    import asyncio
+
+    from dkronpy.cluster.gossip.context import GossipError
+    from dkronpy.cluster.replication.files import ReplicationError
+    from dkronpy.core.model.faults import StartError
+    from dkronpy.storage.backup.file import BackupError
+    from dkronpy.storage.history.contract import HistoryError
+    from dkronpy.storage.store.contract import StoreError
+
+    try:
+        return asyncio.run(coroutine)
+    except (BackupError, StartError, GossipError, ReplicationError, StoreError, HistoryError) as error:
+        raise CommandError(str(error)) from error

@@ -1,0 +1,295 @@
+"""`dkron status`, `members`, `raft …`, `leave`, `pause` and `unpause`."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from operator import itemgetter
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.alerts.silences import silence_fields
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Column, Field, Listing, pairs, state_style
+from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.terminal import show_time
+from dkronpy.cli.cluster.members import (
+    ADDRESS_TAG,
+    SCHEME_TAG,
+    add_rpc_addr,
+    client_of,
+    is_server,
+    limits_of,
+    listening_at,
+    named,
+    remove_node,
+)
+from dkronpy.cli.cluster.node_impact import impact_notes
+from dkronpy.cli.cluster.servers import note_survivors
+from dkronpy.client import NotFound, Refused, Unavailable, Unreachable, Untrusted
+from dkronpy.util.net.hosts import join_host_port
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Iterator
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Member, Pause, Silence
+
+_ELECTION: Final = 10.0
+"""How long (seconds) `status` waits for a leader. After a start or a failover, the servers take a moment to elect
+one."""
+_START: Final = 60.0
+"""How long (seconds) `status --wait` waits for a server that starts."""
+_SHOWN_SKIPPED: Final = 20
+"""How many jobs `unpause` names, unless more are urgent or never fire again."""
+_OWN_TAGS: Final = frozenset(
+    [
+        "dkron_server",
+        "dkron_version",
+        "dkron_rpc_addr",
+        "dkron_store",
+        "dkron_timezone",
+        "role",
+        "server",
+        "region",
+        "dc",
+        "version",
+        "rpc_addr",
+        "port",
+        "node",
+        ADDRESS_TAG,
+        SCHEME_TAG,
+    ]
+)
+
+
+def add_commands(commands: Subcommands) -> None:
+    status = add_command(
+        commands,
+        "status",
+        show_status,
+        "show the leader, the server's health, and what is paused, silenced or flaps",
+        more="Exits with 1 if the server is not healthy, and with 4 if there is no leader.",
+        examples=["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"],
+    )
+    status.add_argument("--wait", action="store_true", help="wait up to a minute for a server that is still starting")
+    add_command(commands, "members", list_members, "list the nodes of the cluster")
+    raft = add_group(commands, "raft", "show and remove the servers that elect the leader")
+    peers = add_command(
+        raft,
+        "list-peers",
+        list_peers,
+        "list the servers that elect the leader, as seen by the server of --api",
+        more="With --rpc-addr, as seen by that server, and in Dkron's columns.",
+    )
+    remove = add_command(
+        raft,
+        "remove-peer",
+        remove_peer,
+        "remove a server that is gone for good, as dkron cluster remove does",
+        examples=["dkron raft remove-peer --peer-id n3"],
+    )
+    remove.add_argument("--peer-id", metavar="NAME", required=True, help="the server's node name")
+    for command in (commands.choices["raft"], peers, remove):
+        add_rpc_addr(command, "a server of the cluster, by its RPC address")
+    leave = add_command(
+        commands,
+        "leave",
+        leave_cluster,
+        "make a node leave the cluster and stop",
+        more="Its jobs keep running until they end.",
+        examples=["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"],
+    )
+    which = leave.add_mutually_exclusive_group()
+    which.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
+    add_rpc_addr(which, "the node to stop, by its RPC address")
+    pause = add_command(
+        commands,
+        "pause",
+        pause_scheduling,
+        "pause all scheduling in the cluster",
+        more="Runs in flight continue. Fires during the pause are recorded as skipped.",
+        examples=["dkron pause 'moving the database'"],
+    )
+    pause.add_argument("reason", metavar="REASON", nargs="?", default="")
+    add_command(commands, "unpause", unpause_scheduling, "resume scheduling")
+
+
+def show_status(context: Context, arguments: Namespace) -> Exit:
+    healthy, health = _health(context, starting=arguments.wait)
+    pause = context.client.paused()
+    leader = health.get("leader_name")
+    issues: list[str] = health.get("issues", [])
+    alarms, warnings = _in_full(context, health)
+    silences, flapping = _kept_quiet(context)
+    paused = ": ".join(filter(None, (f"paused since {show_time(pause.get('since'))}", pause.get("reason"))))
+    context.output.fields(
+        {
+            "server": context.url,
+            "healthy": healthy,
+            "issues": issues,
+            "leader": leader,
+            "pause": pause,
+            "warnings": warnings,
+            "alarms": alarms,
+            "silences": silences,
+            "flapping": flapping,
+        },
+        [
+            Field("Server", context.url),
+            Field("Health", "healthy" if healthy else f"unhealthy: {'; '.join(issues)}", "green" if healthy else "red"),
+            Field("Alarms", "\n".join(alarms), "red"),
+            Field("Warnings", "\n".join(warnings), "yellow"),
+            Field("Leader", leader or "none", "" if leader else "red"),
+            Field("Scheduling", paused if pause["paused"] else "on", "yellow" if pause["paused"] else ""),
+            Field("Flapping", ", ".join(flapping), "yellow"),
+            *silence_fields(silences, context.now),
+        ],
+    )
+    return Exit.OK if healthy and leader else Exit.FAILED if leader else Exit.UNREACHABLE
+
+
+def _health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
+    """Return whether the server is healthy, and details. Gives the servers time to elect a leader, and more if this one
+    is starting."""
+    deadline = time.monotonic() + (_START if starting else _ELECTION)
+    while True:
+        late = time.monotonic() > deadline
+        try:
+            healthy, health = context.client.health()
+            if late or (health.get("leader_name") if healthy else not starting):
+                return healthy, health
+        except Unreachable as error:
+            if late or not starting or isinstance(error, Untrusted):
+                raise
+        time.sleep(0.1)
+
+
+def _in_full(context: Context, health: dict[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the alarms and the warnings. Only the overview may name jobs, but it needs the history."""
+    alarms, warnings = health.get("alarms", []), health.get("warnings", [])
+    if alarms or warnings:
+        with suppress(Refused):
+            overview = context.client.overview()
+            return [alarm["text"] for alarm in overview.get("alarms", [])], overview.get("warnings", warnings)
+    return alarms, warnings
+
+
+def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:
+    """Return the silences, and the names of the jobs that flap. Servers of version 0.2 know neither."""
+    try:
+        silences = context.client.silences()
+    except NotFound:
+        return [], []
+    return silences, [job["name"] for job in context.client.jobs({"flapping": "true"}) if job.get("flapping")]
+
+
+def list_members(context: Context, _arguments: Namespace) -> Exit:
+    try:
+        members = context.client.members()
+    except Unavailable:
+        note_survivors(context)
+        raise
+    leader = context.client.health()[1].get("leader_name")
+
+    def role(member: Member) -> str:
+        if member["Name"] == leader:
+            return "leader"
+        return "server" if is_server(member) else "agent"
+
+    listing = Listing(
+        (
+            Column("NAME", lambda member: member["Name"], whole=True),
+            Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), rank=2),
+            Column("STATUS", lambda member: member["statusText"], style=state_style),
+            Column("ROLE", role, rank=1),
+            Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), rank=4),
+            Column("TAGS", lambda member: pairs(_users_tags(member)), rank=3),
+            Column("LIMITS", limits_of, rank=5, least=30),
+        ),
+        ("Name", "Addr", "Port", "statusText", "Tags"),
+    )
+    context.output.rows(members, listing, "No members.")
+    if leader is None:
+        note_survivors(context)
+    return Exit.OK
+
+
+def _users_tags(member: Member) -> dict[str, str]:
+    return {key: value for key, value in member["Tags"].items() if key not in _OWN_TAGS}
+
+
+def list_peers(context: Context, arguments: Namespace) -> Exit:
+    if "rpc_addr" in arguments:
+        client, member = listening_at(context, arguments.rpc_addr)
+        if not is_server(member):
+            raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
+        peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in client_of(context, client, member).peers()]
+        fields = ("node", "id", "address", "state", "voter")  # Dkron's scripts count the columns
+    else:
+        peers, fields = context.client.peers(), ("node", "address", "state")
+    columns = {
+        "node": Column("NODE", itemgetter("node"), whole=True),
+        "id": Column("ID", itemgetter("id"), rank=2),
+        "address": Column("ADDRESS", itemgetter("address"), rank=1),
+        "state": Column("STATE", itemgetter("state"), style=state_style),
+        "voter": Column("VOTER", itemgetter("voter"), rank=3),
+    }
+    context.output.rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
+    return Exit.OK
+
+
+def remove_peer(context: Context, arguments: Namespace) -> Exit:
+    client = listening_at(context, arguments.rpc_addr)[0] if "rpc_addr" in arguments else context.client
+    return remove_node(context, client, arguments.peer_id)
+
+
+def leave_cluster(context: Context, arguments: Namespace) -> Exit:
+    client, member = context.client, None
+    if "rpc_addr" in arguments:
+        client, member = listening_at(context, arguments.rpc_addr)
+    elif arguments.node:
+        member = named(client.members(), arguments.node)
+    node = client.index()["agent"]["name"] if member is None else member["Name"]
+    with impact_notes(context, client, node, for_good=True):
+        if member is None:
+            client.leave()
+        elif is_server(member):
+            client_of(context, client, member).leave()  # servers of all releases take this
+        else:
+            client.leave(node)
+        name = client.url if member is None else node
+        context.output.done({"left": name}, f"{name} is leaving the cluster.")
+    return Exit.OK
+
+
+def pause_scheduling(context: Context, arguments: Namespace) -> Exit:
+    pause = context.client.pause(arguments.reason)
+    lines = ["Scheduling is paused. To resume: dkron unpause"]
+    if urgent := pause.get("urgent_jobs"):
+        lines.append(f"{urgent} urgent {'job' if urgent == 1 else 'jobs'} will report skipped fires unless silenced.")
+        lines.append("To silence all jobs: dkron job silence '*' --for 1h")
+    context.output.done(pause, "\n".join(lines))
+    return Exit.OK
+
+
+def unpause_scheduling(context: Context, _arguments: Namespace) -> Exit:
+    pause = context.client.unpause()
+    context.output.done(pause, "\n".join(["Scheduling has resumed.", *_skipped(pause)]))
+    return Exit.OK
+
+
+def _skipped(pause: Pause) -> Iterator[str]:
+    """Yield lines about the jobs that would have run during the pause."""
+    if not (total := pause.get("skipped_jobs")):
+        return
+    jobs = pause.get("skipped", [])
+    shown = jobs[: max(_SHOWN_SKIPPED, sum(job["urgent"] or job["last"] for job in jobs))]
+    yield f"The pause has skipped fires of {total} {'job' if total == 1 else 'jobs'}. They are not caught up:"
+    for job in shown:
+        marks = (", urgent" if job["urgent"] else "") + (", never fires again" if job["last"] else "")
+        yield f"  {job['job']}: due {show_time(job['due'])}{marks}"
+    if total > len(shown):
+        yield f"  and {total - len(shown)} more: dkron execution list --status skipped"
+    yield "To run one now: dkron job run JOB. To make up for each of its fires: dkron job backfill JOB --from TIME"

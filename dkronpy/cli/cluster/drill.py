@@ -1,0 +1,172 @@
+"""`dkron drill`: kill or freeze the leader, and see what the cluster survives."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Field, plain
+from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.terminal import show_time
+from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Unreachable
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Sequence
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Drill, DrillFinding, DrillResult
+
+_LOOK_AGAIN: Final = 0.5
+"""Seconds between two requests for the result."""
+_PATIENCE: Final = 90.0
+"""Seconds for which the server may give no answer. It may be the one that is killed or frozen."""
+_NAMED: Final = 5
+"""How many jobs are named for each kind of finding."""
+_UNDONE: Final = "A frozen or killed agent comes back by itself."
+_MORE: Final = """\
+Says what it will do, and asks first. Only the leader's agent is hit, and it
+comes back without you. A temporary job fires every second meanwhile.
+
+Prints how long nothing started, and which fires of all jobs were late, missed
+or run twice. Exits with 1 if one was missed or run twice, or if the agent is
+not back after a minute."""
+
+
+def add_commands(commands: Subcommands) -> None:
+    drill = add_command(
+        commands,
+        "drill",
+        run_drill,
+        "kill or freeze the leader, and show what that does to the jobs",
+        more=_MORE,
+        examples=["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"],
+    )
+    drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="default: kill")
+    drill.add_argument("--for", dest="duration", metavar="DURATION", help="how long to freeze it (default: 10s)")
+    drill.add_argument("--yes", action="store_true", help="don't ask")
+
+
+def run_drill(context: Context, arguments: Namespace) -> Exit:
+    client = context.client
+    try:
+        drill = client.drill(arguments.fault, duration=arguments.duration, dry_run=True)
+    except NotFound as error:
+        raise CommandError(f"{client.url} has a release without drills: upgrade the servers") from error
+    except Refused as error:
+        if error.status != 400:
+            raise
+        raise CommandError("; ".join(f"--for: {field.message}" for field in error.errors), Exit.USAGE) from error
+    for line in _intentions(drill):
+        context.note(plain(line))
+    if not arguments.yes:
+        context.confirm(f"{drill['fault'].capitalize()} {plain(drill['node'])}?")
+    ours = True  # also if the answer is lost, or the request is interrupted
+    try:
+        try:
+            drill = client.drill(arguments.fault, duration=arguments.duration, node=drill["node"])
+        except Refused as error:
+            ours = isinstance(error, Unavailable)
+            raise
+        context.note(f"The drill has begun. Waiting until {plain(drill['node'])} is back …")
+        result = _await_result(context)
+    except KeyboardInterrupt:
+        context.note(f"\nInterrupted. {_UNDONE}")
+        raise
+    finally:
+        if ours:
+            _remove_probe(context, drill["probe"])
+    context.output.fields(result, _fields(drill, result))
+    return Exit.OK if result["passed"] else Exit.FAILED
+
+
+def _intentions(drill: Drill) -> list[str]:
+    agent = f"the agent of the leader, {drill['node']} (process {drill['pid']})"
+    if drill["fault"] == "freeze":
+        lines = [f"This will freeze {agent}, with SIGSTOP. It continues after {drill['duration']}."]
+    elif drill["supervisor"]:
+        lines = [f"This will kill {agent}, with SIGKILL.", f"It relies on {drill['supervisor']} to start it again."]
+    else:
+        lines = [
+            f"This will kill {agent}, with SIGKILL.",
+            "It has no supervisor, so the drill starts it again as it was started, but in the background.",
+        ]
+    if drill["fault"] == "kill" and "container" in drill["supervisor"]:
+        lines.append("The container ends with it, and so do the runs in flight there.")
+    else:
+        lines.append("Runs in flight continue.")
+    lines[-1] += f" {' or '.join(drill['others'])} should take over."
+    lines.append(f"Your jobs may start late. Those that must run on {drill['node']} may miss fires, and notify you.")
+    if drill["no_probe"]:
+        return [*lines, f"Only your own jobs can show what happens, because no probe can run: {drill['no_probe']}."]
+    return [*lines, f"A temporary job, {drill['probe']}, will fire every second and notify nobody."]
+
+
+def _await_result(context: Context) -> DrillResult:
+    answered = time.monotonic()
+    while True:
+        time.sleep(_LOOK_AGAIN)
+        try:
+            if (result := context.client.drill_result()) is not None:
+                return result
+            answered = time.monotonic()
+        except NotFound as error:
+            # Behind a load balancer, the next server may not have seen the probe yet.
+            if time.monotonic() - answered > 4 * _LOOK_AGAIN:
+                raise CommandError(f"the drill has no result, because its job was deleted. {_UNDONE}") from error
+        except (Unreachable, Unavailable):
+            if time.monotonic() - answered > _PATIENCE:
+                raise
+
+
+def _remove_probe(context: Context, name: str) -> None:
+    try:
+        context.client.delete_job(name)
+    except NotFound:
+        return
+    except ClientError as error:
+        context.note(plain(f"dkron: the job {name} is still there ({error}); the servers delete it within 3 minutes"))
+
+
+def _fields(drill: Drill, result: DrillResult) -> list[Field]:
+    node, changes, back = result["node"], result["leader_changes"], result["back_seconds"]
+    fault = "killed" if result["fault"] == "kill" else f"frozen for {drill['duration']}"
+    lead = f"{result['leader']} kept the lead"
+    if result["takeover_seconds"] is not None:
+        lead = f"{result['leader']} took over after {result['takeover_seconds']:.2f} s"
+        lead += f", the last of {changes} changes" if changes > 1 else ""
+    returned = f"{node} is not back, or not healthy: check it now"
+    if back is not None:
+        returned = f"{node} after {back:.1f} s, as process {result['pid']}"
+    silence, fires = f"for {result['silence_seconds']:.2f} s at most", f"{result['fires']} of {result['jobs']} jobs"
+    if not drill["no_probe"]:
+        silence += " (1 s is normal: the probe fires every second)"
+        fires += f"; {result['witnessed']} runs of the probe also noted their own start"
+    verdict = Field("Verdict", "passed: nothing was missed or run twice", "green")
+    return [
+        Field("Fault", f"{node} was {fault} at {show_time(result['at'])}"),
+        Field("Leader", lead),
+        Field("Back", returned, "red" if back is None else ""),
+        Field("No start", silence),
+        Field("Fires", fires),
+        Field("Late", _listed(result["late"]) or "none", "yellow" if result["late"] else ""),
+        Field("Skipped", _listed(result["skipped"]), "yellow"),
+        Field("Lost", _listed(result["lost"]), "yellow"),
+        Field("Missed", _listed(result["missed"]) or "none", "red" if result["missed"] else ""),
+        Field("Run twice", _listed(result["twice"]) or "none", "red" if result["twice"] else ""),
+        verdict if result["passed"] else Field("Verdict", "failed", "red"),
+    ]
+
+
+def _listed(findings: Sequence[DrillFinding]) -> str:
+    """Return a line for each of the first jobs."""
+    lines = [
+        f"{one['job']} at {show_time(one['first'])[-8:]}: {one['detail']}"
+        + (f" (and {one['count'] - 1} more)" if one["count"] > 1 else "")
+        for one in findings[:_NAMED]
+    ]
+    if rest := findings[_NAMED:]:
+        lines.append(f"and {sum(one['count'] for one in rest)} of other jobs: --format json lists them")
+    return "\n".join(lines)

@@ -1,0 +1,168 @@
+"""`dkron replay`: decide a recorded period again with this release, and show what it would do differently."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Column, Format, Listing
+from dkronpy.cli.base.parser import add_command, when
+from dkronpy.cli.base.terminal import WHEN, Progress, show_time
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.features.replay.findings import Findings
+    from dkronpy.features.replay.recording import Recording
+
+_SHOWN: Final = 5
+"""How many differences of one kind and job pretty output shows."""
+_NAMED: Final = 3
+"""How many jobs a line about what was not checked names."""
+_DIFFERENCES: Final = Listing(
+    (
+        Column("TIME", lambda row: show_time(row["at"]), whole=True),
+        Column("JOB", lambda row: row["job"], least=12),
+        Column("ABOUT", lambda row: row["about"], rank=1),
+        Column("RECORDED", lambda row: row["recorded"]),
+        Column("THIS RELEASE", lambda row: row["replayed"], style="yellow"),
+    ),
+    ("at", "job", "about", "recorded", "replayed"),
+)
+
+
+def add_commands(commands: Subcommands) -> None:
+    command = add_command(
+        commands,
+        "replay",
+        show_replay,
+        "decide a recorded period again with this release, and show what would differ",
+        more="The test before an upgrade: run the new release's command against the cluster that still has the old\n"
+        "one, or against its backup. It changes nothing. The exit code is 1 if a decision would differ.\n"
+        f"A TIME is {WHEN}.",
+        examples=["dkron replay --from 7d", "dkron replay --from 2026-10-24 --to 2026-10-26 --backup dkron.backup"],
+    )
+    command.add_argument("jobs", metavar="JOB", nargs="*", help="only these jobs (default: all)")
+    command.add_argument("--from", dest="start", metavar="TIME", type=when, required=True, help="the period's start")
+    command.add_argument("--to", dest="end", metavar="TIME", type=when, default="now", help="its end (default: now)")
+    command.add_argument("--backup", metavar="FILE", type=Path, help="read this backup instead of asking a server")
+    command.add_argument(
+        "--timezone", metavar="ZONE", default="", help="the cluster's time zone, which 0.1.0 and old backups don't tell"
+    )
+
+
+def show_replay(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy import __version__
+    from dkronpy.core.schedule.zones import zone
+    from dkronpy.core.values.times import parse_rfc3339
+    from dkronpy.features.replay.findings import NEVER_CHECKED
+    from dkronpy.features.replay.period import replay
+
+    try:
+        start, end = parse_rfc3339(arguments.start), parse_rfc3339(arguments.end)
+        if arguments.timezone:
+            zone(arguments.timezone)
+    except ValueError as error:
+        raise CommandError(str(error), Exit.USAGE) from error
+    if not 0 < start < end:
+        raise CommandError("--from must be before --to, and after 1970", Exit.USAGE)
+    recording = _read(context, arguments, start)
+    if unknown := [name for name in arguments.jobs if name not in recording.jobs and name not in recording.unreadable]:
+        raise CommandError(f"{recording.source} has no job {unknown[0]!r}", Exit.NOT_FOUND)
+    names = [name for name in recording.jobs if not arguments.jobs or name in arguments.jobs]
+    findings = replay(recording, names, start, end, arguments.timezone)
+    result = {
+        "from": arguments.start,
+        "to": arguments.end,
+        "source": recording.source,
+        "recorded_by": recording.version,
+        "replayed_by": __version__,
+        "timezone": arguments.timezone or ("" if recording.zone is None else recording.zone.name),
+        "jobs": len(names),
+        **_shape(findings),
+        "never_checked": NEVER_CHECKED,
+    }
+    _show(context, result)
+    return Exit.FAILED if findings.deviations else Exit.OK
+
+
+def _read(context: Context, arguments: Namespace, start: int) -> Recording:
+    if arguments.backup is None:
+        from dkronpy.features.replay.servers import from_api
+
+        with Progress("reading job") as progress:
+            return from_api(context.client, arguments.jobs, start, progress.update)
+    from dkronpy.features.replay.backups import from_backup
+    from dkronpy.storage.backup.file import BackupError, read
+
+    try:
+        return from_backup(read(arguments.backup), str(arguments.backup), start)
+    except BackupError as error:
+        raise CommandError(str(error), Exit.USAGE) from error
+
+
+def _shape(findings: Findings) -> dict[str, Any]:
+    from dkronpy.core.values.times import rfc3339
+    from dkronpy.features.replay.findings import GAPS
+
+    return {
+        "checked": findings.checked.total(),
+        "differences": [
+            dict(zip(_DIFFERENCES.keys, (rfc3339(at), job, topic.value, recorded, replayed), strict=True))
+            for at, job, topic, recorded, replayed in findings.deviations
+        ],
+        "not_checked": [
+            {"reason": gap.value, "message": text, "decisions": jobs.total(), "jobs": sorted(jobs)}
+            for gap, text in GAPS.items()
+            if (jobs := findings.gaps.get(gap))
+        ],
+    }
+
+
+def _show(context: Context, result: dict[str, Any]) -> None:
+    """Print the result. Tabular output has only the differences; the rest goes to standard error."""
+    output = context.output
+    if output.form.structured:
+        output.data(result)
+        return
+    differences, pretty = result["differences"], output.form is Format.PRETTY
+    if differences or not pretty:
+        shown = _first_of_each_job(differences) if pretty else differences
+        output.rows(shown, _DIFFERENCES, "")
+        if len(shown) < len(differences):
+            output.line(f"and {len(differences) - len(shown)} more of these jobs; --format tabular shows all")
+    verdict = f"{len(differences) or 'none'} of them differently" if result["checked"] else "so this proves nothing"
+    period = f"{show_time(result['from'])} to {show_time(result['to'])}"
+    lines = [
+        f"{result['source']} (release {result['recorded_by']}), {period}, {_count(result['jobs'], 'job')}:",
+        f"Release {result['replayed_by']} made {_count(result['checked'], 'decision')} again, {verdict}.",
+        "Not checked:",
+        *(f"  {_extent(gap)}: {gap['message']}" for gap in result["not_checked"]),
+        f"  always: {result['never_checked']}",
+    ]
+    for line in ["", *lines] if differences and pretty else lines:
+        (output.line if pretty else context.note)(line)
+
+
+def _first_of_each_job(differences: list[dict[str, str]]) -> list[dict[str, str]]:
+    counts = Counter[tuple[str, str]]()
+    shown: list[dict[str, str]] = []
+    for row in differences:
+        counts[row["job"], row["about"]] += 1
+        if counts[row["job"], row["about"]] <= _SHOWN:
+            shown.append(row)
+    return shown
+
+
+def _extent(gap: dict[str, Any]) -> str:
+    jobs: list[str] = gap["jobs"]
+    names = ", ".join(jobs[:_NAMED]) + (f" and {len(jobs) - _NAMED} more" if len(jobs) > _NAMED else "")
+    return f"{_count(gap['decisions'], 'decision')} of {names}" if gap["decisions"] else names
+
+
+def _count(number: int, word: str) -> str:
+    return f"{number} {word}{'' if number == 1 else 's'}"

@@ -1,0 +1,97 @@
+"""`dkron standby …`: a second cluster that takes over from the first."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Field
+from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.terminal import show_time
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Standby
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "standby", "switch between this cluster and one in another region")
+    add_command(
+        group,
+        "status",
+        show_standby,
+        "show whether this cluster schedules or stands by, and whether it could take over",
+        more="Exits with 1 if the two clusters don't work together, or if something is missing here.",
+    )
+    promote = add_command(
+        group,
+        "promote",
+        promote_standby,
+        "make this cluster schedule, and the other one stand by",
+        more="If the other cluster answers, no fire is missed or runs twice. Otherwise the fires since the last copy "
+        "are caught up as after an outage.",
+        examples=["dkron standby promote --api https://cron.west.example.com"],
+    )
+    promote.add_argument("--force", action="store_true", help="even if the other cluster answers but can't be stopped")
+    follow = add_command(
+        group,
+        "follow",
+        follow_other,
+        "make this cluster stand by, and replace its jobs with those of the other one",
+        more="For a cluster that is not a copy of the other. To switch between the two of a pair, use promote.",
+    )
+    follow.add_argument("--yes", action="store_true", help="do not ask")
+
+
+def show_standby(context: Context, _arguments: Namespace) -> Exit:
+    state = context.client.standby()
+    role = "stands by" if state["standby"] else "schedules"
+    since = f" since {show_time(state['since'])}" if state["since"] else ""
+    fields = [
+        Field("This cluster", role + since + (", and is switching" if state["switching"] else "")),
+        Field("Other cluster", ", ".join(state["other"]) or "none is set (standby-of)"),
+    ]
+    if state["standby"]:
+        silence = f", or after a silence of {state['after']}" if state["after"] else ""
+        copied = show_time(state["copied_at"]) if state["copied_at"] else "none yet"
+        fields += [Field("Takes over", f"on command{silence}"), Field("Last copy", copied)]
+    fields += [Field("Trouble", state["trouble"], "red"), Field("Missing", "\n".join(state["missing"]), "yellow")]
+    context.output.fields(state, fields)
+    return Exit.FAILED if state["trouble"] or state["missing"] else Exit.OK
+
+
+def promote_standby(context: Context, arguments: Namespace) -> Exit:
+    before = context.client.standby()
+    state = _switched(context.client.promote(force=arguments.force))
+    for problem in before["missing"]:
+        context.note(f"dkron: {problem}")
+    if context.client.paused()["paused"]:
+        context.note("dkron: all scheduling is paused. To resume: dkron unpause")
+    if not before["standby"]:
+        message = "This cluster already schedules."
+    elif state["trouble"]:
+        message = (
+            f"This cluster schedules now. The other one was not stopped: {state['trouble']}\n"
+            "If it is still running, jobs run in both until they are in touch again."
+        )
+    else:
+        message = "This cluster schedules now, and the other one stands by."
+    context.output.done(state, message)
+    return Exit.OK
+
+
+def follow_other(context: Context, arguments: Namespace) -> Exit:
+    if not arguments.yes:
+        context.confirm(f"Stop scheduling on {context.url}, and delete its jobs that the other cluster lacks?")
+    context.output.done(_switched(context.client.follow_other()), "This cluster stands by, and copies the other one.")
+    return Exit.OK
+
+
+def _switched(state: Standby) -> Standby:
+    """Raises CommandError if the switch is not complete."""
+    if state["switching"]:
+        raise CommandError("the switch has begun, but is not complete: see dkron standby status", Exit.UNREACHABLE)
+    return state

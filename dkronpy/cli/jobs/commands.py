@@ -1,0 +1,260 @@
+"""`dkron job …`: list, show, change and explain jobs."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.output import Column, Field, Format, Listing, pairs, state_style
+from dkronpy.cli.base.parser import add_command, add_group, add_pairs, count, when
+from dkronpy.cli.base.terminal import show_relative, show_time
+from dkronpy.cli.jobs.details import job_fields, job_state, parents
+from dkronpy.cli.jobs.schedules import fire_listing
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Iterable
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Explanation, Job, NearbyFire
+
+_VERDICTS = {
+    **dict.fromkeys(("ran", "will_run"), "green"),
+    **dict.fromkeys(("skipped", "will_not_run", "undecided"), "yellow"),
+    **dict.fromkeys(("missed", "no_job"), "red"),
+    "in_flight": "cyan",
+}
+_AROUND: Final = 2
+"""How many fires `explain` describes before and after the time."""
+_SECTIONS: Final = {
+    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "take"),
+    "to run them": ("run", "trigger", "backfill", "ping"),
+    "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
+    "to hear less of them": ("silence", "unsilence", "ack", "unack"),
+}
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "job", "define, run and watch jobs", sections=_SECTIONS)
+
+    listing = add_command(
+        group,
+        "list",
+        list_jobs,
+        "list jobs",
+        examples=[
+            "dkron job list --status failed",
+            "dkron job list -q backup --format json",
+            "dkron job list --tag role=web:1",
+        ],
+    )
+    listing.add_argument("-q", "--search", metavar="TEXT", help="only jobs with this in their name or display name")
+    listing.add_argument(
+        "--status",
+        choices=["success", "failed", "partially_failed", "untriggered"],
+        help="only jobs whose newest run had this result",
+    )
+    listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
+    listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
+    add_pairs(listing, "--tag", "only with this tag")
+    add_pairs(listing, "--metadata", "only with this metadata")
+    listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
+    listing.add_argument("--reverse", action="store_true", help="reverse the order")
+
+    show = add_command(
+        group,
+        "show",
+        show_job,
+        "show a job, its state and its results",
+        examples=["dkron job show backup --format yaml > backup.yml"],
+    )
+    show.add_argument("name", metavar="JOB")
+
+    delete = add_command(
+        group, "delete", delete_jobs, "delete jobs with their history", examples=["dkron job delete old-report"]
+    )
+    delete.add_argument("names", metavar="JOB", nargs="+")
+
+    take = add_command(
+        group,
+        "take",
+        take_job,
+        "take a job over from the job directory",
+        more="You can then change and delete it. While the directory defines it too, its server reports a conflict.",
+    )
+    take.add_argument("name", metavar="JOB")
+
+    toggle = add_command(group, "toggle", toggle_job, "disable an enabled job, or enable a disabled one")
+    toggle.add_argument("name", metavar="JOB")
+
+    upcoming = add_command(
+        group,
+        "next",
+        next_fires,
+        "show the next fires of a job, in its time zone",
+        examples=["dkron job next backup --count 20"],
+    )
+    upcoming.add_argument("name", metavar="JOB")
+    upcoming.add_argument("--count", type=count, default=5, metavar="N", help="how many (default: 5)")
+
+    explain = add_command(
+        group,
+        "explain",
+        explain_job,
+        "explain why a job ran, did not run, ran late or will run, and who was told",
+        examples=[
+            "dkron job explain backup",
+            "dkron job explain backup --at 2026-11-20T02:30",
+        ],
+    )
+    explain.add_argument("name", metavar="JOB")
+    explain.add_argument(
+        "--at",
+        type=when,
+        metavar="TIME",
+        help="RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
+        "(default: the next fire, and who was told of the newest failure)",
+    )
+
+
+def _last(job: Job) -> str | None:
+    ends = (job["last_success"], job["last_error"], job.get("last_missed"))
+    return max(filter(None, ends), key=datetime.fromisoformat, default=None)
+
+
+def job_listing(now: datetime) -> Listing:
+    return Listing(
+        (
+            Column("NAME", lambda job: job["name"], whole=True),
+            Column("STATE", job_state, style=state_style),
+            Column("SCHEDULE", lambda job: _schedules(job) or parents(job), rank=1, least=12),
+            Column("NEXT", lambda job: show_relative(None if job["disabled"] else job["next"], now), rank=2),
+            Column("LAST", lambda job: show_relative(_last(job), now), rank=3),
+            Column("CHECK", lambda job: job.get("check", ""), rank=4, style=state_style),
+            Column("OK", lambda job: str(job["success_count"]), rank=4, right=True),
+            Column(
+                "FAILED",
+                lambda job: str(job["error_count"] + job.get("missed_count", 0)),
+                rank=4,
+                right=True,
+                style=lambda text: "red" if text != "0" else "",
+            ),
+            Column("ZONE", lambda job: job["timezone"], rank=5),
+            Column("TAGS", lambda job: pairs(job["tags"]), rank=6),
+            Column("EXECUTOR", lambda job: job["executor"], rank=7),
+            Column("OWNER", lambda job: job["owner"], rank=8),
+            Column("COMMAND", _command, rank=9, least=20),
+        ),
+        (
+            *("name", "status", "disabled", "running", "schedule", "timezone", "next"),
+            *("last_success", "last_error", "success_count", "error_count", "executor", "check"),
+            *("waiting", "missed_count", "last_missed", "shadow"),
+        ),
+    )
+
+
+def _schedules(job: Job) -> str:
+    """Return the job's schedules on one line."""
+    more = [entry["schedule"] for entry in job.get("schedules", ())]
+    return ", ".join(filter(None, (job["schedule"], *more)))
+
+
+def _command(job: Job) -> str:
+    """Return what the job runs: a command, or a request's URL."""
+    config = job["executor_config"] or {}
+    return config.get("command") or config.get("url", "")
+
+
+def list_jobs(context: Context, arguments: Namespace) -> Exit:
+    query = {
+        **({"q": arguments.search} if arguments.search else {}),
+        **({"status": arguments.status} if arguments.status else {}),
+        **({"disabled": arguments.disabled} if arguments.disabled else {}),
+        **({"shadow": arguments.shadow} if arguments.shadow else {}),
+        **{f"tags[{key}]": value for key, value in arguments.tag},
+        **{f"metadata[{key}]": value for key, value in arguments.metadata},
+        **({"_sort": arguments.sort} if arguments.sort else {}),
+        **({"_order": "DESC"} if arguments.reverse else {}),
+    }
+    empty = "No jobs match." if query else "No jobs yet. To create some: dkron apply FILE"
+    context.output.rows(context.client.jobs(query), job_listing(context.now), empty)
+    return Exit.OK
+
+
+def show_job(context: Context, arguments: Namespace) -> Exit:
+    job = context.client.job(arguments.name)
+    detailed = context.output.form is Format.PRETTY and "silenced" in job  # servers of version 0.2 have no silences
+    context.output.fields(job, job_fields(job, context.now, context.client.silences(job["name"]) if detailed else ()))
+    return Exit.OK
+
+
+def delete_jobs(context: Context, arguments: Namespace) -> Exit:
+    deleted: list[Job] = []
+    try:
+        for name in arguments.names:
+            deleted.append(context.client.delete_job(name))  # noqa: PERF401  # report those deleted before an error
+    finally:
+        context.output.done(deleted, "\n".join(f"Deleted job {job['name']}." for job in deleted))
+    return Exit.OK
+
+
+def take_job(context: Context, arguments: Namespace) -> Exit:
+    job = context.client.take_job(arguments.name)
+    context.output.done(job, f"Job {job['name']} no longer follows the job directory.")
+    return Exit.OK
+
+
+def toggle_job(context: Context, arguments: Namespace) -> Exit:
+    job = context.client.toggle_job(arguments.name)
+    context.output.done(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
+    return Exit.OK
+
+
+def next_fires(context: Context, arguments: Namespace) -> Exit:
+    fires = context.client.next_fires(arguments.name, arguments.count)
+    context.output.rows(fires, fire_listing(context.now), f"{arguments.name} has no upcoming fires.")
+    return Exit.OK
+
+
+def _nearby(fires: Iterable[NearbyFire]) -> str:
+    return "\n".join(f"{show_time(fire['at'])}  {fire['explanation']}" for fire in fires)
+
+
+def _told(answer: Explanation) -> Iterable[Field]:
+    if told := answer.get("told"):  # servers up to 0.3.0 don't say
+        yield Field("Who was told", told["about"])
+        for one in told["receivers"]:
+            label = one["channel"] or ("not known" if one["state"] == "unknown" else "nobody")
+            yield Field(f"  {label}", one["explanation"], "red" if one["state"] == "undelivered" else "")
+
+
+def explain_job(context: Context, arguments: Namespace) -> Exit:
+    answer = context.client.explain(arguments.name, arguments.at, minute=True, around=_AROUND)
+    definition = answer["definition"] or {}
+    known = answer["definition_since"]
+    since = f"since {show_time(known)}, by {answer['definition_by']}" if known else ""
+    verdict = answer["verdict"].replace("_", " ")
+    context.output.fields(
+        answer,
+        [
+            Field("Job", answer["job"]),
+            Field("At", show_time(answer["at"])),
+            Field("Verdict", verdict, _VERDICTS.get(answer["verdict"], "")),
+            Field("Because", answer["explanation"]),
+            *_told(answer),
+            Field("Before", _nearby(answer.get("before", ()))),  # servers of version 0.1 don't say
+            Field("After", _nearby(answer.get("after", ()))),
+            Field("Due", show_time(answer["fire_time"])),
+            Field("Next after", show_time(answer["next"])),
+            Field("Definition", since),
+            Field("  Schedule", definition.get("schedule", "")),
+            Field("  Time zone", definition.get("timezone", "")),
+            Field(
+                "Executions",
+                "\n".join(f"{execution['id']}  {execution['state']}" for execution in answer["executions"]),
+            ),
+        ],
+    )
+    return Exit.OK

@@ -1,0 +1,231 @@
+"""`dkron job create`: create a job from options."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import plain
+from dkronpy.cli.base.parser import add_command, add_escalation, add_pairs
+from dkronpy.cli.base.terminal import show_relative
+from dkronpy.cli.jobs.apply import InvalidJob, check_job, print_changes
+from dkronpy.cli.jobs.secret_files import SecretFiles
+from dkronpy.client import Conflict, NotFound
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Sequence
+    from datetime import datetime
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Applied, Executor, Job
+
+_OPTIONS: Final = {
+    "name": "NAME",
+    "schedule": "--schedule",
+    "depends_on": "--after",
+    "timezone": "--timezone",
+    "executor_config.command": "--command",
+    "executor_config.env": "--env",
+    "executor_config.timeout": "--timeout",
+    "executor_config.fail_if": "--fail-if",
+    "executor": "--executor",
+    "tags": "--tag",
+    "retries": "--retries",
+    "owner": "--owner",
+    "notify.to": "--notify",
+    "notify.after": "--notify-after",
+    "notify.level": "--level",
+    "notify.escalate.after": "--escalate-after",
+    "notify.escalate": "--escalate-to",
+    "shadow": "--shadow",
+}
+"""The option that sets each field of the job."""
+_MORE: Final = """\
+The command runs as in a crontab, through /bin/sh. A job without --schedule and
+--after only runs when you start it.
+
+A job can run something else than a command: `dkron executor list` shows what, and
+`dkron executor show NAME` the options.
+
+For a key, a password, a token or a URL, write @FILE, as in --option key=@id_rsa
+or --env DB_PASSWORD=@password.txt. The content of the file becomes a secret of
+the job. @- reads standard input.
+
+--set sets any other field of docs/jobs.md; write dots for nested fields. For
+several jobs, or to keep them in files, use `dkron apply`."""
+
+
+def add_commands_to(group: Subcommands) -> None:
+    """Add `dkron job create`."""
+    create = add_command(
+        group,
+        "create",
+        create_job,
+        "create a job",
+        more=_MORE,
+        examples=[
+            "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
+            "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
+            "dkron job create poll --schedule '@every 5m' --command ./poll --option cwd=/srv",
+            "dkron job create mail --executor docker --option image=alpine --command 'nc -z mail 25'",
+            "dkron job create load --executor ssh --option host=db1 --option key=@id_ed25519 --command uptime",
+            "dkron job create check --executor http --option method=GET --option url=https://example.com/health",
+        ],
+    )
+    create.add_argument("name", metavar="NAME")
+    create.add_argument("--command", metavar="COMMAND", help="what to run")
+    create.add_argument("--executor", default="shell", metavar="EXECUTOR", help="what runs it (default: shell)")
+    add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
+    starts = create.add_mutually_exclusive_group()
+    starts.add_argument("--schedule", metavar="SCHEDULE", help="when it runs, such as '0 2 * * *' or '@every 5m'")
+    starts.add_argument(
+        "--after", metavar="JOB", action="append", help="run it after each success of this job; repeatable"
+    )
+    create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
+    add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
+    add_pairs(create, "--env", "an environment variable")
+    create.add_argument("--timeout", metavar="DURATION", help="end a run that takes longer, such as 10m")
+    create.add_argument(
+        "--fail-if", metavar="CONDITION", help="with the executor sql: fail if its rows are like this, as in 'rows > 0'"
+    )
+    create.add_argument("--retries", metavar="NUMBER", help="how often to try again after a failure (default: 0)")
+    create.add_argument("--owner", metavar="TEXT", help="who looks after it")
+    create.add_argument(
+        "--notify", metavar="CHANNEL", action="append", help="who is told when it fails and recovers; repeatable"
+    )
+    create.add_argument(
+        "--notify-after", metavar="NUMBER|DURATION", help="only tell after so many failures in a row, or after so long"
+    )
+    create.add_argument("--level", choices=["normal", "urgent"], help="urgent: also tell while a channel is quiet")
+    add_escalation(create)
+    create.add_argument("--disabled", action="store_true", default=None, help="don't run it by its schedule yet")
+    create.add_argument(
+        "--shadow", action="store_true", default=None, help="only record when and where it would run, and start nothing"
+    )
+    add_pairs(create, "--set", "any other field", "FIELD=VALUE")
+    create.add_argument("--dry-run", action="store_true", help="only check it, and show the job and its next fires")
+
+
+def create_job(context: Context, arguments: Namespace) -> Exit:
+    name, executor = arguments.name, _executor(context, arguments.executor)
+    files = SecretFiles(context, name)
+    job = _definition(
+        arguments, files.read("--option", arguments.option, _types(executor)), files.read("--env", arguments.env, {})
+    )
+    exists = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
+    try:
+        checked = check_job(context, job, [*files.secrets])
+    except InvalidJob as error:
+        if files.secrets and any(field == "secrets" for field, _ in error.errors):
+            old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
+            raise CommandError(f"{old}: upgrade it, or use `dkron secret set`") from error
+        problems = tuple(f"{_option(field)}: {message}" for field, message in error.errors)
+        raise CommandError(f"job {name} was not created", Exit.USAGE, problems) from error
+    if "problem" in checked:
+        raise CommandError(f"job {name} was not created: {checked['problem']}")
+    if checked["action"] != "created":
+        raise exists
+    if arguments.dry_run:
+        print_changes(context, [checked], detailed=True)
+        for secret, new in files.secrets.items():
+            context.note(f"dkron: {new.option} would be in the secret {secret}")
+        return Exit.OK
+    try:
+        with files.stored():
+            created = context.client.put_job(job, create=True)
+    except Conflict as error:
+        raise exists from error
+    then = _next_run(created, arguments.after, checked, context.now)
+    if executor is not None and not executor["nodes"]:
+        context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
+    shadow = created.get("shadow")
+    step = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
+    secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
+    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {then}\n{secrets}{step}")
+    for warning in checked.get("warnings", ()):
+        context.note(plain(f"dkron: warning: {_option(warning['field'])}: {warning['message']}"))
+    return Exit.OK
+
+
+def _executor(context: Context, name: str) -> Executor | None:
+    """Return the job's executor, unless every node has it."""
+    try:
+        return None if name == "shell" else context.client.executor(name)
+    except NotFound:  # the check of the job says more
+        return None
+
+
+def _types(executor: Executor | None) -> dict[str, str]:
+    """Return the types of an executor's options. Servers up to 0.2.0 call the key of ssh a text."""
+    if executor is None:
+        return {}
+    types: dict[str, str] = {option["name"]: option["type"] for option in executor["options"]}
+    return {**types, "key": "key"} if executor["name"] == "ssh" else types
+
+
+def _definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:
+    """Return the job that the arguments describe. `options` and `env` stand for --option and --env."""
+    given = {
+        "name": arguments.name,
+        "schedule": arguments.schedule or (None if arguments.after else "@manually"),
+        "depends_on": arguments.after,
+        "timezone": arguments.timezone,
+        "executor": arguments.executor,
+        "executor_config.command": arguments.command,
+        "executor_config.shell": "true" if arguments.executor == "shell" else None,
+        "executor_config.env": env or None,
+        "executor_config.timeout": arguments.timeout,
+        "executor_config.fail_if": arguments.fail_if,
+        "tags": dict(arguments.tag) or None,
+        "retries": arguments.retries,
+        "owner": arguments.owner,
+        "notify.to": arguments.notify,
+        "notify.after": arguments.notify_after,
+        "notify.level": arguments.level,
+        "notify.escalate.to": arguments.escalate_to,
+        "notify.escalate.after": arguments.escalate_after,
+        "disabled": arguments.disabled,
+        "shadow": arguments.shadow,
+    }
+    job: dict[str, Any] = {}
+    for path, value in (
+        *((path.split("."), value) for path, value in given.items()),
+        *((("executor_config", name), value) for name, value in options.items()),
+        *((path.split("."), value) for path, value in arguments.set),
+    ):
+        if value is not None:
+            *above, field = path
+            inside = job
+            for part in above:
+                if not isinstance(inside.get(part), dict):
+                    inside[part] = {}
+                inside = inside[part]
+            inside[field] = value
+    return job
+
+
+def _option(field: str) -> str:
+    """Return the option that sets a field."""
+    executor, _, option = field.partition(".")
+    return next(
+        (option for ours, option in _OPTIONS.items() if f"{field}.".startswith(f"{ours}.")),
+        f"--option {option}" if executor == "executor_config" and option else f"--set {field}" if field else "the job",
+    )
+
+
+def _next_run(job: Job, parents: Sequence[str] | None, checked: Applied, now: datetime) -> str:
+    """Say when a new job will run, and where unless that depends on tags."""
+    if job["disabled"]:
+        return f"It is disabled: `dkron job toggle {job['name']}` enables it."
+    everywhere = "on every node" if job["executor"] == "shell" else f"on every node that can run {job['executor']}"
+    where = "" if job["tags"] else f" {everywhere}"
+    runs = "would run" if job.get("shadow") else "runs"
+    if parents:
+        return f"It {runs}{where} after {' and '.join(parents)}."
+    if fires := checked.get("fires", {}).get("new"):
+        return f"It {runs}{where} at {fires[0]['local'].replace('T', ' ')}, {show_relative(fires[0]['time'], now)}."
+    if job.get("shadow"):
+        return "It has no fires."
+    return f"It only runs when you start it{where and ','}{where}."

@@ -1,0 +1,79 @@
+"""`dkron executor …`: what jobs can run, and where."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.output import Column, Field, Listing
+from dkronpy.cli.base.parser import add_command, add_group
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Executor, ExecutorOption
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "executor", "show what jobs can run: commands, requests, containers, …")
+    add_command(group, "list", list_executors, "list the executors, and the nodes that can run them")
+    show = add_command(
+        group, "show", show_executor, "show an executor and its options", examples=["dkron executor show http"]
+    )
+    show.add_argument("executor", metavar="EXECUTOR")
+
+
+_LISTING = Listing(
+    (
+        Column("NAME", lambda executor: executor["name"], whole=True),
+        Column("NODES", lambda executor: _nodes(executor["nodes"])),
+        Column("PACKAGE", lambda executor: executor["package"], rank=1),
+        Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], rank=2, least=20),
+    ),
+    ("name", "nodes", "package", "description"),
+)
+
+
+def list_executors(context: Context, _arguments: Namespace) -> Exit:
+    context.output.rows(context.client.executors(), _LISTING, "No executors.")
+    return Exit.OK
+
+
+def show_executor(context: Context, arguments: Namespace) -> Exit:
+    executor = context.client.executor(arguments.executor)
+    context.output.fields(
+        executor,
+        [
+            Field("Executor", executor["name"]),
+            Field("Description", executor["description"]),
+            Field("Package", executor["package"]),
+            Field("Nodes", ", ".join(executor["nodes"]) or "none"),
+            Field("Options", "" if executor["options"] else "none"),
+            *(Field(f"  {option['name']}", _about(option)) for option in executor["options"]),
+            Field("Create a job", _example(executor)),
+        ],
+    )
+    return Exit.OK
+
+
+def _nodes(names: list[str]) -> str:
+    more = f" and {len(names) - 5} more" if len(names) > 5 else ""
+    return ", ".join(names[:5]) + more or "none"
+
+
+def _about(option: ExecutorOption) -> str:
+    """Return an option's type, default and meaning."""
+    default = ", required" if option["required"] else f", default {option['default']}" if option["default"] else ""
+    return f"{' or '.join(option['choices']) or option['type']}{default}. {option['description']}".rstrip()
+
+
+def _example(executor: Executor) -> str:
+    """Return a command that creates a job."""
+    required = [option["name"] for option in executor["options"] if option["required"]]
+    words = [
+        f"--executor {executor['name']}" if executor["name"] != "shell" else "",
+        *("--command COMMAND" if name == "command" else f"--option {name}={name.upper()}" for name in required),
+    ]
+    return " ".join(["dkron job create NAME", *filter(None, words)])

@@ -1,0 +1,80 @@
+"""`dkron group …`: concurrency groups, which limit how many runs of several jobs are in flight at once."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.output import Column, Listing
+from dkronpy.cli.base.parser import add_command, add_group
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import GroupUse
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "group", "manage concurrency groups: limits on the runs of several jobs")
+    add_command(group, "list", list_groups, "list concurrency groups, with the jobs that run and wait")
+    show = add_command(group, "show", show_group, "show a concurrency group")
+    define = add_command(
+        group,
+        "set",
+        define_group,
+        "create or change a concurrency group",
+        more="Jobs join a group by naming it in concurrency_groups. A group that is not defined allows one run.",
+        examples=["dkron group set database --max 3"],
+    )
+    define.add_argument(
+        "--max", type=int, required=True, metavar="NUMBER", help="how many runs can be in flight at once"
+    )
+    define.add_argument("--description", default="", metavar="TEXT")
+    delete = add_command(group, "delete", undefine_group, "delete a concurrency group; it then allows one run")
+    for command in (define, delete):
+        command.add_argument("--take", action="store_true", help="take it over from the job directory")
+    for command in (show, define, delete):
+        command.add_argument("group", metavar="GROUP")
+
+
+_LISTING = Listing(
+    (
+        Column("NAME", lambda group: group["name"], whole=True),
+        Column("MAX", lambda group: str(group["max"])),
+        Column("RUNNING", lambda group: _users(group["running"], group.get("running_count", 0))),
+        Column("WAITING", lambda group: _users(group["waiting"], group.get("waiting_count", 0))),
+        Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
+    ),
+    ("name", "max", "defined", "running", "waiting", "description"),
+)
+
+
+def list_groups(context: Context, _arguments: Namespace) -> Exit:
+    context.output.rows(context.client.groups(), _LISTING, "No concurrency groups.")
+    return Exit.OK
+
+
+def show_group(context: Context, arguments: Namespace) -> Exit:
+    context.output.rows([context.client.group(arguments.group)], _LISTING, "")
+    return Exit.OK
+
+
+def define_group(context: Context, arguments: Namespace) -> Exit:
+    group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
+    context.output.done(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
+    return Exit.OK
+
+
+def undefine_group(context: Context, arguments: Namespace) -> Exit:
+    group = context.client.undefine_group(arguments.group, take=arguments.take)
+    context.output.done(group, f"Deleted group {arguments.group}.")
+    return Exit.OK
+
+
+def _users(found: list[GroupUse], count: int) -> str:
+    """Return the first few jobs. `count` includes those that the user may not see; servers of 0.1.0 don't send it."""
+    names = [use["job"] for use in found[:3]]
+    more = max(count, len(found)) - len(names)
+    return " and ".join(filter(None, (", ".join(names), f"{more} more" if more else "")))

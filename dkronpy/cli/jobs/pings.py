@@ -1,0 +1,35 @@
+"""`dkron job ping`: the URL at which a job that runs elsewhere reports its runs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.parser import add_command
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+
+
+def add_commands_to(group: Subcommands) -> None:
+    command = add_command(
+        group,
+        "ping",
+        ping_url,
+        "print the URL at which a job that runs elsewhere reports its runs",
+        more="A request to URL reports a success, to URL/start a start, and to URL/fail or URL/EXIT-CODE a failure. "
+        "It needs no token, so keep the URL secret.",
+        examples=["dkron job ping backup", 'curl -fsS -m 10 --retry 5 "$(dkron job ping backup)"'],
+    )
+    command.add_argument("name", metavar="JOB")
+    command.add_argument("--renew", action="store_true", help="make a new URL; the old one no longer works")
+
+
+def ping_url(context: Context, arguments: Namespace) -> Exit:
+    ping = context.client.ping_url(arguments.name, renew=arguments.renew)
+    url = ping["url"] or context.client.url + ping["path"]
+    context.output.done({**ping, "url": url}, url)
+    return Exit.OK

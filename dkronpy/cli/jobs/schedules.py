@@ -1,0 +1,89 @@
+"""Upcoming fires, and the command that previews them."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Column, Listing
+from dkronpy.cli.base.parser import add_command, add_group, count
+from dkronpy.cli.base.terminal import show_relative
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from datetime import datetime
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Fire
+
+# ---- Upcoming fires, as tables and as lines.
+
+_DST: Final = {
+    "after_gap": "the clock skips this time; runs right after",
+    "first_of_two": "the clock shows this time twice; runs only the first time",
+    "clock_changed": "the clock has changed since the previous fire",
+}
+
+
+def fire_listing(now: datetime) -> Listing:
+    """Return the columns of a list of fires."""
+    return Listing(
+        (
+            Column("LOCAL TIME", lambda fire: fire["local"], whole=True),
+            Column("WHEN", lambda fire: show_relative(fire["time"], now), rank=2),
+            Column("UTC", lambda fire: fire["time"], rank=3),
+            Column("DAYLIGHT SAVING", _dst, rank=1, style="yellow"),
+        ),
+        ("time", "local", "dst"),
+    )
+
+
+def describe_fire(fire: Fire) -> str:
+    """Return a fire on one line: its local time, and the effect of daylight saving time."""
+    return f"{fire['local']}  {_dst(fire)}".rstrip()
+
+
+def _dst(fire: Fire) -> str:
+    return _DST.get(fire["dst"] or "", fire["dst"] or "")
+
+
+# ---- `dkron schedule preview`: show when a schedule fires, without a job.
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "schedule", "test schedules")
+    preview = add_command(
+        group,
+        "preview",
+        preview_schedule,
+        "show when a schedule fires",
+        more="With several schedules, shows the fires of all of them, as one job would have them.",
+        examples=[
+            "dkron schedule preview '30 2 * * MON-FRI' --timezone Europe/Berlin",
+            "dkron schedule preview 'H H * * *' --name backup --spread 10m",
+            "dkron schedule preview 'RRULE:FREQ=MONTHLY;BYDAY=-1FR;BYHOUR=18'",
+        ],
+    )
+    preview.add_argument("schedules", metavar="SCHEDULE", nargs="+")
+    preview.add_argument("--timezone", metavar="ZONE", default="", help="an IANA time zone (default: the cluster's)")
+    preview.add_argument("--name", metavar="JOB", default="", help="the job's name, from which H, R and ~ are derived")
+    preview.add_argument("--hash", choices=["independent", "dsari"], default="independent", help="how to derive them")
+    preview.add_argument(
+        "--spread", metavar="DURATION", default="0s", help="delay the fires by up to this much, derived from the name"
+    )
+    preview.add_argument("--count", type=count, default=5, metavar="N", help="how many (default: 5)")
+
+
+def preview_schedule(context: Context, arguments: Namespace) -> Exit:
+    texts: list[str] = arguments.schedules
+    if len(texts) > 1 and re.fullmatch(r"[\d*/,-]+", texts[0]):
+        raise CommandError("put the schedule in quotes: '30 2 * * *'", Exit.USAGE)
+    definition = {
+        **({"schedule": texts[0]} if len(texts) == 1 else {"schedules": [{"schedule": text} for text in texts]}),
+        **{field: getattr(arguments, field) for field in ("timezone", "name", "hash", "spread")},
+    }
+    fires = context.client.preview(definition, count=arguments.count)
+    context.output.rows(fires, fire_listing(context.now), "The schedule never fires.")
+    return Exit.OK

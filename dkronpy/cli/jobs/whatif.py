@@ -1,0 +1,144 @@
+"""`dkron whatif`: show what a change would do to the runs of a period."""
+
+from __future__ import annotations
+
+import argparse
+from datetime import date, datetime, time, timedelta
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.parser import add_command, when
+from dkronpy.cli.jobs.apply import placed_problem, read_files, sort_documents
+from dkronpy.client import NotFound, Refused
+
+if TYPE_CHECKING:
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.util.files.documents import Document
+
+_MORE = """\
+Compares the runs as they are with those after all the changes that you name.
+Files are those of `dkron apply`. Nothing is written, so a viewer's token is
+enough."""
+_WEEKDAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_OPTIONS: Final = {
+    "from": "--from",
+    "to": "--to",
+    "timezone": "--timezone",
+    "away": "--away",
+    "deleted_jobs": "--delete",
+    "deleted_calendars": "--delete",
+}
+"""The options by the fields of the request."""
+_CALENDAR: Final = "calendar/"
+_UNTIMED: Final = ("group", "channel", "role", "settings")
+"""The kinds of documents that don't decide when jobs run."""
+
+
+def add_commands(commands: Subcommands) -> None:
+    command = add_command(
+        commands,
+        "whatif",
+        what_if,
+        "show which runs a change would add, remove or move",
+        more=_MORE,
+        examples=[
+            "dkron whatif jobs/ --markdown",
+            "dkron whatif --job backup --schedule '0 3 * * *'",
+            "dkron whatif --timezone Europe/Berlin",
+            "dkron whatif --away app1 --on sunday",
+        ],
+    )
+    command.add_argument("files", metavar="FILE", nargs="*")
+    changes = command.add_argument_group("changes")
+    for option, metavar, about in (
+        ("--job", "JOB", "the job that gets --schedule or --timezone"),
+        ("--delete", "JOB", "a job that is deleted, or calendar/NAME"),
+        ("--away", "NODE", "a node that is out of service during the period"),
+    ):
+        changes.add_argument(option, metavar=metavar, action="append", default=[], help=f"{about}; repeatable")
+    changes.add_argument("--schedule", help="another schedule for --job")
+    changes.add_argument("--timezone", metavar="ZONE", help="another zone for --job, or else for all jobs without one")
+    period = command.add_argument_group("period (default: the next 31 days)")
+    period.add_argument("--from", dest="start", metavar="TIME", type=when, help="such as 2026-11-21T07:30, or +2d")
+    period.add_argument("--to", dest="end", metavar="TIME", type=when, help="such as 2026-11-22, or +90d")
+    period.add_argument("--on", metavar="DAY", help="one day: a date, a weekday, today or tomorrow")
+    command.add_argument("--markdown", action="store_true", help="print Markdown, for a pull request's comment")
+
+
+def what_if(context: Context, arguments: argparse.Namespace) -> Exit:
+    from dkronpy.cli.jobs.whatif_report import print_markdown, print_report
+
+    _check(arguments)
+    period = _period(arguments, context.now.astimezone().date())
+    problems: list[str] = []
+    documents = [document for document in read_files(arguments.files) if not _is_untimed(document)]
+    jobs, calendars = sort_documents(context, documents, problems)
+    jobs += _new_versions(context, arguments)
+    deleted: list[str] = arguments.delete
+    question: dict[str, Any] = {
+        **period,
+        "jobs": [job.value for job in jobs],
+        "calendars": {plan.name: plan.written for plan in calendars},
+        "deleted_jobs": [name for name in deleted if not name.startswith(_CALENDAR)],
+        "deleted_calendars": [name.removeprefix(_CALENDAR) for name in deleted if name.startswith(_CALENDAR)],
+        "timezone": "" if arguments.job else arguments.timezone,
+        "away": [{"nodes": arguments.away, **period}] if arguments.away else [],
+    }
+    try:
+        if not problems:
+            (print_markdown if arguments.markdown else print_report)(context, context.client.what_if(question))
+            return Exit.OK
+    except NotFound:
+        raise CommandError(f"{context.client.url} runs an older version, which can't answer this: upgrade it") from None
+    except Refused as error:
+        if error.status != 400 or not error.errors:
+            raise
+        for field, message in error.errors:
+            problems.append(placed_problem(_OPTIONS.get(field.partition(".")[0], field), message, jobs))
+    raise CommandError("the question has errors", Exit.USAGE, tuple(problems))
+
+
+def _check(arguments: argparse.Namespace) -> None:
+    """Raise CommandError unless the options make a question."""
+    if arguments.schedule and not arguments.job:
+        raise CommandError("say which job gets the schedule: add --job JOB", Exit.USAGE)
+    if arguments.job and not (arguments.schedule or arguments.timezone):
+        raise CommandError("say what changes in the job: add --schedule or --timezone", Exit.USAGE)
+    if not (arguments.files or arguments.job or arguments.timezone or arguments.delete or arguments.away):
+        raise CommandError("name a change: a file, --job, --timezone, --delete or --away", Exit.USAGE)
+    if arguments.on and (arguments.start or arguments.end):
+        raise CommandError("--on names the whole period: remove it, or --from and --to", Exit.USAGE)
+
+
+def _period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]:
+    """Return `from` and `to`. A day is one of this machine's zone. Raises CommandError."""
+    if not arguments.on:
+        return {"from": arguments.start, "to": arguments.end}
+    text = arguments.on.lower()
+    ahead = {"today": 0, "tomorrow": 1}
+    for number, name in enumerate(_WEEKDAYS):
+        ahead[name] = ahead[name[:3]] = (number - today.weekday()) % 7
+    try:
+        day = today + timedelta(ahead[text]) if text in ahead else date.fromisoformat(text)
+        start, end = (datetime.combine(day + timedelta(days), time()).astimezone().isoformat() for days in (0, 1))
+    except (ValueError, OverflowError):
+        fix = "write a date such as 2026-12-24, a weekday, today or tomorrow"
+        raise CommandError(f"--on: {arguments.on!r} is not a day: {fix}", Exit.USAGE) from None
+    if day < today:
+        raise CommandError(f"--on: {day} has passed: write {today} or a later day", Exit.USAGE)
+    return {"from": start, "to": end}
+
+
+def _is_untimed(document: Document) -> bool:
+    return isinstance(document.value, dict) and cast("dict[str, object]", document.value).get("kind") in _UNTIMED
+
+
+def _new_versions(context: Context, arguments: argparse.Namespace) -> list[Document]:
+    """Return the jobs of --job with their changes. A schedule replaces all that the job has."""
+    from dkronpy.util.files.documents import Document
+
+    changes: dict[str, Any] = {"timezone": arguments.timezone} if arguments.timezone else {}
+    if arguments.schedule:
+        changes |= {"schedule": arguments.schedule, "schedules": [], "parent_job": "", "depends_on": None}
+    return [Document("--job", {**context.client.job(name), **changes}) for name in dict.fromkeys(arguments.job)]

@@ -1,0 +1,1 @@
+"""The commands that import jobs from other schedulers, compare them and take them over."""

@@ -1,0 +1,155 @@
+"""`dkron import acl`: import the ACL policies of Dkron Pro as roles."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Format, Listing, plain, state_style
+from dkronpy.cli.base.parser import add_command
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+    from collections.abc import Mapping, Sequence
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.cli.jobs.apply_kinds import Plan
+    from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
+
+_MORE: Final = """\
+A file has the rules of one policy, which is named after it, or the response of
+GET /v1/acl/policies/NAME. A directory stands for its JSON and YAML files.
+
+A policy becomes one role, or one for each level that it gives to some jobs.
+What a role can't allow without allowing more is left out, and named. Reads and
+checks everything before it writes anything. Keeps existing roles that differ,
+unless --replace is given. Tokens can't be imported. See docs/imports.md."""
+_COLUMNS: Final = ("policy", "name", "action", "level", "jobs")
+Row = dict[str, Any]
+
+
+def add_command_to(group: Subcommands) -> None:
+    command = add_command(
+        group,
+        "acl",
+        import_acl,
+        "import the ACL policies of Dkron Pro as roles",
+        more=_MORE,
+        examples=["dkron import acl readonly.json --dry-run", "dkron import acl policies/"],
+    )
+    command.add_argument("files", metavar="FILE|DIR", nargs="+")
+    command.add_argument("--dry-run", action="store_true", help="only show what would change")
+    command.add_argument("--replace", action="store_true", help="replace existing roles that differ")
+
+
+def import_acl(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.cli.jobs.apply_kinds import write
+
+    try:
+        imported = _read(arguments.files)
+        plans = _plans(context, imported)
+    except ValueError as error:
+        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
+    stored = context.client.roles()
+    reports = [(each, _rows(each, plans, stored, replace=arguments.replace)) for each in imported]
+    rows = [row for _, own in reports for row in own]
+    for row in rows:
+        if row["action"] in ("created", "changed") and not arguments.dry_run:
+            write(context.client, plans[row["name"]])
+    _print(context, rows)
+    _advise(context, reports)
+    return Exit.FAILED if any(row["problem"] for row in rows) else Exit.OK
+
+
+def _read(names: Sequence[str]) -> list[PolicyRoles]:
+    """Raises CommandError and ValueError."""
+    from dkronpy.cli.base.files import display_name, documents_in, read_argument
+    from dkronpy.features.migration.sources.dkron.acl_policies import read_policies
+    from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
+
+    return [
+        roles_for(policy)
+        for file in dict.fromkeys(file for name in names for file in documents_in(name))
+        for policy in read_policies(read_argument(file), display_name(file), "" if file == "-" else Path(file).stem)
+    ]
+
+
+def _plans(context: Context, imported: Sequence[PolicyRoles]) -> dict[str, Plan]:
+    """Check each role, and compare it with the server's. Raises ValueError."""
+    from dkronpy.cli.jobs.apply_kinds import planned
+    from dkronpy.util.files.documents import Document
+
+    documents: dict[str, Document] = {}
+    for each in imported:
+        for role in each.roles:
+            if other := documents.get(role["name"]):
+                places = f"{other.place} and {each.policy.place}"
+                raise ValueError(f"policies in {places} both become the role {role['name']}: rename one")
+            documents[role["name"]] = Document(each.policy.place, {"kind": "role", **role})
+    return {name: planned(context.client, document) for name, document in documents.items()}
+
+
+def _rows(
+    imported: PolicyRoles, plans: Mapping[str, Plan], stored: Sequence[Mapping[str, Any]], *, replace: bool
+) -> list[Row]:
+    """Return what happens to the roles of a policy, and to those that an earlier import has made of it. The first row
+    has what works differently."""
+    from dkronpy.features.migration.sources.dkron.acl_roles import role_description
+
+    def row(role: Mapping[str, Any], action: str, problem: str = "", differs: Sequence[str] = ()) -> Row:
+        return {
+            "policy": imported.policy.name,
+            "name": role["name"],
+            "action": action,
+            "level": role.get("level", ""),
+            "jobs": role.get("jobs", []),
+            "problem": problem,
+            "differs": differs,
+            "changes": [],
+            "place": imported.policy.place,
+        }
+
+    rows = [row({"name": imported.policy.name}, "refused", imported.problem)] if imported.problem else []
+    for role in imported.roles:
+        plan = plans[role["name"]]
+        differs = [field for field in plan.new if plan.old and plan.old[field] != plan.new[field]]
+        if differs and not replace:
+            problem = f"a role of this name exists and differs in {', '.join(differs)}: use --replace to replace it"
+            rows.append(row(role, "kept", problem, differs))
+        else:
+            rows.append(row(role, plan.row()["action"], differs=differs))
+    rows[0]["changes"] = [{"kind": change.kind.value, "text": change.text} for change in imported.changes]
+    for role in stored:
+        if role["description"] == role_description(imported.policy) and role["name"] not in plans:
+            fix = f"revoke its tokens, then run dkron role delete {role['name']}"
+            rows.append(row(role, "gone", f"the policy no longer has this role, but it still works here: {fix}"))
+    return rows
+
+
+def _print(context: Context, rows: Sequence[Row]) -> None:
+    output = context.output
+    if output.form is Format.PRETTY:
+        for row in rows:
+            jobs = "all jobs" if row["jobs"] in ([], ["*"]) else ", ".join(row["jobs"])
+            role = f"  {row['level']} of {jobs}" if row["level"] else ""
+            output.line(plain(f"{row['action']:9} {row['name']}{role}"), state_style(row["action"]))
+            for change in row["changes"]:
+                output.line(f"    ! {plain(change['text'])}", "yellow")
+    else:
+        output.rows(rows, Listing((), _COLUMNS), "")
+    for row in rows:
+        changes = [change["text"] for change in row["changes"]] if output.form is Format.TABULAR else []
+        for message in filter(None, (row["problem"], *changes)):
+            context.note(plain(f"dkron: {row['name']}: {message}"))
+
+
+def _advise(context: Context, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
+    """Say how to make tokens for the policies whose roles are all as the import has them."""
+    ready = [each for each, rows in reports if each.roles and all(row["action"] != "kept" for row in rows)]
+    if ready:
+        context.note("dkron: Dkron's tokens don't work here. Make a new one for each holder of a policy:")
+    for each in ready:
+        roles = " ".join(f"--role {role['name']}" for role in each.roles)
+        context.note(plain(f"  dkron token create NAME {roles}  # {each.policy.name}"))

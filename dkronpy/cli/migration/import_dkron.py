@@ -1,0 +1,139 @@
+"""`dkron import boltdb|dkron|etcd|…`: import the jobs and executions of a Dkron."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.terminal import Progress
+from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+    from collections.abc import Callable
+
+    from dkronpy.cli.base.context import Context, Exit
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.features.migration.importer.dump import Dump
+    from dkronpy.features.migration.importer.mapped import Mapped
+
+_MORE: Final = f"""{MORE}
+
+The other Dkron is only read and keeps running its jobs: use --shadow, stop it,
+or run `dkron pause` here first."""
+_SOURCES: Final = """\
+URL is the API of a Dkron of any version. DIR is the data directory of a stopped
+server of Dkron 2 to 4, or the folder raft in it. FILE is a backup: the JSON
+response of GET /v1/jobs. If the URL requires a token, set DKRON_SOURCE_TOKENS
+to URL=TOKEN."""
+_STORES: Final = {
+    "etcd": "etcd 3",
+    "etcd2": "etcd 2, or etcd 3 with --enable-v2",
+    "consul": "Consul",
+    "zookeeper": "ZooKeeper",
+    "redis": "Redis",
+    "dynamodb": "DynamoDB",
+}
+_PORTS: Final = {"consul": 8500, "zookeeper": 2181, "redis": 6379, "dynamodb": 8000}
+
+
+def add_commands(group: Subcommands) -> list[ArgumentParser]:
+    boltdb = add_command(
+        group,
+        "boltdb",
+        import_boltdb,
+        "import the database file of a Dkron 1.x",
+        more=f"{_MORE}",
+        examples=["dkron import boltdb /var/lib/dkron/dkron.db --dry-run"],
+    )
+    boltdb.add_argument("file", metavar="FILE", type=Path)
+    _add_keyspace(boltdb)
+    server = add_command(
+        group,
+        "dkron",
+        import_dkron,
+        "import from a running Dkron, its data directory or its backup",
+        more=f"{_MORE}\n\n{_SOURCES}",
+        examples=[
+            "dkron import dkron http://old:8080 --dry-run",
+            "dkron import dkron /var/lib/dkron",
+            "dkron import dkron jobs.json --executions runs.json",
+        ],
+    )
+    server.add_argument("source", metavar="URL|DIR|FILE")
+    server.add_argument(
+        "--executions",
+        metavar="FILE",
+        type=Path,
+        help='the executions that belong to a file of jobs: {"job": [execution, …]}',
+    )
+    return [boltdb, server, *(_add_store(group, kind, name) for kind, name in _STORES.items())]
+
+
+def _add_store(group: Subcommands, kind: str, name: str) -> ArgumentParser:
+    command = add_command(
+        group,
+        kind,
+        import_store,
+        f"import the keys of a Dkron 1.x from {name}",
+        more=f"{_MORE}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
+        examples=[f"dkron import {kind} 10.0.0.9:{_PORTS.get(kind, 2379)} --dry-run"],
+    )
+    command.set_defaults(kind=kind)
+    machine = "HOST:PORT, or URL" if kind != "dynamodb" else "REGION, or URL"
+    command.add_argument("machines", metavar="MACHINE", nargs="+", help=f"{machine}; several for etcd and ZooKeeper")
+    command.add_argument("--username", default="", metavar="NAME", help="the store's user, if it has users")
+    _add_keyspace(command)
+    return command
+
+
+def _add_keyspace(command: ArgumentParser) -> None:
+    command.add_argument("--keyspace", default="dkron", help="the keyspace of that Dkron (default: %(default)s)")
+
+
+def import_boltdb(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.dkron.readers import read_boltdb
+
+    return _import(context, arguments, lambda: read_boltdb(arguments.file, arguments.keyspace))
+
+
+def import_store(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.dkron.stores import Access, read_store
+
+    password = os.environ.get("DKRON_BACKEND_PASSWORD", "")
+    access = Access(tuple(arguments.machines), arguments.username, password, arguments.keyspace)
+    return _import(context, arguments, lambda: read_store(arguments.kind, access))
+
+
+def import_dkron(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.dkron.data.directory import read_data_dir
+    from dkronpy.features.migration.sources.dkron.readers import read_json, read_server
+
+    source: str = arguments.source
+
+    def read() -> Dump:
+        if source.startswith(("http://", "https://")):
+            with Progress("reading the executions of job") as progress:
+                return read_server(source, context.certificates, progress.update)
+        if not Path(source).is_dir():
+            return read_json(Path(source), arguments.executions)
+        if arguments.executions:
+            raise ValueError("--executions belongs to a file of jobs: a data directory has its own executions")
+        return read_data_dir(Path(source)).dump
+
+    return _import(context, arguments, read)
+
+
+def _import(context: Context, arguments: Namespace, read: Callable[[], Dump]) -> Exit:
+    from dkronpy.features.migration.sources.dkron.importer import mapped
+    from dkronpy.features.migration.sources.dkron.readers import WITHOUT_URL
+
+    def jobs(now: int) -> list[Mapped]:
+        dump = read()
+        if arguments.shadow and not dump.url:
+            context.note(f"dkron: the source is not a running Dkron, {WITHOUT_URL}")
+        return mapped(dump, now=now)
+
+    return import_jobs(context, arguments, jobs)

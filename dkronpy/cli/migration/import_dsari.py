@@ -1,0 +1,240 @@
+"""`dkron import dsari|dsari-history`: import the jobs and the recorded runs of dsari."""
+
+from __future__ import annotations
+
+import time
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.output import Format, Listing, plain
+from dkronpy.cli.base.parser import add_command, add_pairs
+from dkronpy.cli.base.terminal import Progress
+from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+    from collections.abc import Container, Generator, Mapping, Sequence
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Job
+    from dkronpy.features.migration.importer.plan import Plan
+    from dkronpy.features.migration.sources.dsari.importer import Found
+    from dkronpy.features.migration.sources.dsari.runs import Runs
+
+_LIMITS: Final = (
+    "These limits are in the jobs' `retention` (--with-history --replace removes them) or in the servers' settings. "
+    "Those of a history in the store are fixed: use a database. See docs/history.md"
+)
+_PLACES: Final = (": data_dir", ": database")
+"""The keys of the configuration that say where the runs are."""
+_WRITTEN: Final = ("created", "changed")
+"""The actions that replace a job's definition."""
+
+
+def add_commands(group: Subcommands) -> list[ArgumentParser]:
+    """Add both commands. Returns the one that imports jobs."""
+    dsari = add_command(
+        group,
+        "dsari",
+        import_dsari,
+        "import a configuration directory of dsari once, also with all runs",
+        more=f"{MORE}\n\nTo keep jobs in sync with the files, start the servers with --job-dir instead.",
+        examples=[
+            "dkron import dsari /etc/dsari --tag role=batch:1 --dry-run",
+            "dkron import dsari /etc/dsari --with-history",
+        ],
+    )
+    dsari.add_argument("directory", metavar="DIR", type=Path)
+    add_pairs(dsari, "--tag", "run the jobs on nodes with this tag")
+    history = dsari.add_argument_group("history")
+    history.add_argument(
+        "--with-history", action="store_true", help="also import all runs with their output, and keep them for ever"
+    )
+    history.add_argument(
+        "--data-dir", type=Path, metavar="DIR", help="dsari's data directory, if it isn't where the configuration says"
+    )
+    history.add_argument(
+        "--database", metavar="FILE|URL", default="", help="dsari's database, if it isn't where the configuration says"
+    )
+    _add_timezone(history)
+    history.add_argument(
+        "--allow-loss", action="store_true", help="go on even if the history here can't keep everything"
+    )
+    runs = add_command(
+        group,
+        "dsari-history",
+        import_dsari_history,
+        "import the runs that dsari has recorded",
+        more="Import the jobs first, with `dkron import dsari`: runs of unknown jobs are not imported.\n"
+        "The database is only read. Importing again is safe.",
+        examples=[
+            "dkron import dsari-history /var/lib/dsari/dsari.sqlite3 --data-dir /var/lib/dsari",
+            "dkron import dsari-history postgresql://dsari@10.0.0.9/dsari --dry-run",
+        ],
+    )
+    runs.add_argument("dsn", metavar="FILE|URL", help="dsari.sqlite3, or postgresql://, mysql:// or mongodb://…")
+    runs.add_argument("--data-dir", type=Path, metavar="DIR", help="dsari's data directory, for the runs' output")
+    _add_timezone(runs)
+    runs.add_argument("--dry-run", action="store_true", help="only show what would change")
+    return [dsari]
+
+
+def _add_timezone(command: Any) -> None:
+    command.add_argument(
+        "--timezone",
+        metavar="ZONE",
+        default="",
+        help="the zone of the times in PostgreSQL (default: that server's) or MySQL (default: this host's)",
+    )
+
+
+def import_dsari(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.core.model.cluster_zone import ClusterZone
+    from dkronpy.core.schedule.zones import shared_zone
+    from dkronpy.features.dsari.values import InvalidConfig
+    from dkronpy.features.migration.sources.dsari.importer import read_dsari
+
+    stored = context.client.jobs()
+    try:
+        with shared_zone(ClusterZone.named(context.client.index()["agent"].get("timezone", ""))):
+            imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
+    except InvalidConfig as error:
+        problems = tuple(map(str, error.problems))
+        raise CommandError(f"nothing was changed: {arguments.directory} is invalid", Exit.USAGE, problems) from error
+    for warning in imported.warnings:
+        if not (arguments.with_history and warning.place.endswith(_PLACES)):  # then these keys are used
+            context.note(f"dkron: {plain(str(warning))}")
+    if arguments.with_history:
+        return _import_with_history(context, arguments, imported, stored)
+    code = import_jobs(context, arguments, lambda _now: imported.jobs, stored=stored)
+    _define_groups(context, arguments, imported.groups)
+    return code
+
+
+def _define_groups(context: Context, arguments: Namespace, groups: Mapping[str, int]) -> None:
+    defined = {group["name"] for group in context.client.groups() if group["defined"]}
+    for name, places in groups.items():
+        if name in defined:
+            context.note(f"dkron: the concurrency group {name!r} already exists and stays as it is")
+        elif not arguments.dry_run:
+            context.client.define_group(name, places)
+
+
+def _import_with_history(context: Context, arguments: Namespace, found: Found, jobs: Sequence[Job]) -> Exit:
+    """Import the jobs, then their runs. Unless --allow-loss is given, import nothing if a part would be lost."""
+    from dkronpy.features.migration.sources.dsari.importer import find_place, names_of, with_runs
+    from dkronpy.features.migration.sources.dsari.runs import read_rows
+
+    with _reading():
+        place = find_place(arguments.directory, found.values, arguments.data_dir, arguments.database)
+        unfinished = {job for (job,) in read_rows(place.database, "runs_running", ("job_name",), arguments.timezone)}
+    if unfinished:
+        text = f"runs without an end are left out, of {', '.join(sorted(unfinished))}"
+        context.note(f"dkron: {plain(text)}. If dsari still runs, stop it and import again")
+    with _read_runs(place.database, arguments.timezone) as runs:
+        names = names_of(runs.jobs, found.names)
+        planned = with_runs(found.jobs, runs.jobs, names, replace=arguments.replace)
+        here: dict[str, Any] = {}
+        lost: list[str] = []
+
+        def check(made: Sequence[Plan], stored: Mapping[str, Job]) -> None:
+            after = {**stored, **{plan.job.name: plan.job.document for plan in made if plan.action in _WRITTEN}}
+            here.update({job: after[name] for job, name in names.items() if name in after})
+            lost.extend(f"{names[job]}: can't be imported, so its runs can't either" for job in names.keys() - here)
+            lost.extend(_losses(context, runs, here, stored, place.data_dir))
+            if lost and not arguments.dry_run and not arguments.allow_loss:
+                text = "nothing was changed, because a part of dsari's history would be lost"
+                raise CommandError(text, notes=(*lost, "To import what fits, use --allow-loss"))
+            for line in lost:
+                context.note(f"dkron: {plain(line)}")
+            if any(plan.action == "created" for plan in made):
+                context.note("dkron: new jobs keep all runs, as in dsari. To change that, set their `retention`")
+
+        code = import_jobs(context, arguments, lambda _now: planned, check=check, stored=jobs)
+        _define_groups(context, arguments, found.groups)
+        if arguments.dry_run:
+            return Exit.FAILED if lost else code
+        return max(code, _take_over(context, runs, here, place.data_dir, lossy=bool(lost)))
+
+
+def import_dsari_history(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.dsari.importer import stored_name
+
+    with _read_runs(arguments.dsn, arguments.timezone) as runs:
+        stored = {job["name"]: job for job in context.client.jobs()}
+        names = {job: stored_name(job, stored) for job in runs.jobs}
+        here = {job: stored[name] for job, name in names.items() if name in stored}
+        lost = _losses(context, runs, here, stored, arguments.data_dir)
+        for line in lost:
+            context.note(f"dkron: {plain(line)}")
+        code = Exit.OK
+        if not arguments.dry_run:
+            code = _take_over(context, runs, here, arguments.data_dir, lossy=bool(lost))
+        records = [
+            {"name": names[job], "executions": count.total, "action": "taken over" if job in here else "left out"}
+            for job, count in runs.jobs.items()
+        ]
+    output = context.output
+    if output.form.structured:
+        output.data(records)
+    elif output.form is Format.TABULAR:
+        output.rows(iter(records), Listing((), ("name", "executions", "action")), "")
+    else:
+        for record in records:
+            output.line(plain(f"{record['action']:10} {record['name']}  {record['executions']} executions"))
+    left_out = names.keys() - here.keys()
+    for job in sorted(left_out):
+        context.note(f"dkron: {plain(names[job])}: no such job here; its executions were not imported")
+    return Exit.FAILED if left_out else code
+
+
+@contextmanager
+def _reading() -> Generator[None]:
+    """Report errors of dsari's database and files."""
+    try:
+        yield
+    except ValueError as error:
+        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
+    except OSError as error:
+        raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
+
+
+def _read_runs(database: str, timezone: str) -> Runs:
+    from dkronpy.features.migration.sources.dsari.runs import COLUMNS, Runs, read_rows
+
+    with _reading(), Progress("reading run") as progress:
+        return Runs(progress.count(read_rows(database, "runs", COLUMNS, timezone)))
+
+
+def _losses(
+    context: Context, runs: Runs, jobs: Mapping[str, Any], stored: Container[str], data_dir: Path | None
+) -> list[str]:
+    """Return a line for everything that the history would not keep, and one that says how to change that."""
+    from dkronpy.features.migration.sources.dsari.transfer import losses
+
+    with _reading():
+        lost = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
+    return [*(f"{job}: the history here {text}" for job, text in lost), _LIMITS] if lost else []
+
+
+def _take_over(context: Context, runs: Runs, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool) -> Exit:
+    """Import the runs of these jobs, by their names in dsari, and say how many have arrived. It is a failure if any is
+    missing, unless the history is known to be `lossy`."""
+    from dkronpy.features.migration.sources.dsari.transfer import transfer
+
+    total = sum(runs.jobs[job].total for job in jobs)
+    new = missing = 0
+    unread: list[str] = []
+    with Progress("writing run") as progress:
+        for original, job in jobs.items():
+            result = transfer(context.client, job["name"], progress.count(runs.of(original), total), data_dir)
+            new += result.new
+            missing += result.missing
+            unread += [f"{job['name']}: a run was imported without its output: {text}" for text in result.unreadable]
+    for line in unread:
+        context.note(f"dkron: {plain(line)}")
+    context.note(f"dkron: {total - missing} of {total} runs in {len(jobs)} jobs are here now, {new} of them new")
+    return Exit.FAILED if unread or (missing and not lossy) else Exit.OK

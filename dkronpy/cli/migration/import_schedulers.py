@@ -1,0 +1,322 @@
+"""`dkron import crontab|systemd|kubernetes|nrpe`: import jobs from other schedulers."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.files import display_name, read_data, read_text
+from dkronpy.cli.base.output import plain
+from dkronpy.cli.base.parser import add_command, add_pairs, pair
+from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+from dkronpy.cli.record.command_line import FILES
+from dkronpy.client import DEFAULT_URL
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+    from collections.abc import Callable
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.cli.migration.import_jobs import MatchJobs
+    from dkronpy.features.migration.importer.mapped import Mapped
+    from dkronpy.features.migration.sources.cron.files import Given
+    from dkronpy.features.migration.sources.cron.importer import Crontab
+
+_ENVIRONMENT: Final = Path("/etc/environment")
+_TERMINAL: Final = "/dev/tty"
+_CRONS: Final = ("vixie", "busybox")
+
+
+def add_commands(group: Subcommands) -> list[ArgumentParser]:
+    crontab = add_command(
+        group,
+        "crontab",
+        import_crontab,
+        "import crontabs",
+        more=f"{MORE}\n\n- reads standard input. FILE can be a directory, such as /etc/cron.d.\n"
+        "When a crontab has changed, import it again: each line keeps its job, and\n"
+        "the jobs that it no longer has are listed with the command to delete them.",
+        examples=[
+            "crontab -l | dkron import crontab - --user $USER --tag node=$(hostname) --dry-run",
+            "dkron import crontab /etc/crontab /etc/cron.d --tag role=db:1",
+            "crontab -l | dkron import crontab --record - | crontab -",
+        ],
+    )
+    crontab.add_argument("files", metavar="FILE", nargs="+")
+    crontab.add_argument("--user", default="", metavar="NAME", help="the crontab's owner: the jobs run as this user")
+    crontab.add_argument(
+        "--system",
+        action="store_true",
+        default=None,
+        help="the lines name users, as in /etc/crontab (default: as the file's place or content says)",
+    )
+    crontab.add_argument(
+        "--no-system", dest="system", action="store_false", default=None, help="the lines don't name users"
+    )
+    crontab.add_argument(
+        "--cron",
+        choices=_CRONS,
+        help="which cron reads it: vixie for Debian's and cronie, or busybox, as on Alpine and OpenWrt "
+        "(default: as the file's place or content says; otherwise ask if it matters)",
+    )
+    crontab.add_argument(
+        "--name",
+        dest="names",
+        type=_line_name,
+        action="append",
+        default=[],
+        metavar="LINE=NAME",
+        help="name the job of the line with this number, as `# dkronpy name: NAME` above it does; repeatable",
+    )
+    crontab.add_argument(
+        "--record",
+        action="store_true",
+        help="import nothing, but print the crontab with each command wrapped in `dkron record`",
+    )
+    systemd = add_command(
+        group,
+        "systemd",
+        import_systemd,
+        "import systemd timers and their services",
+        more=f"{MORE}\n\nLooks for a timer's service beside the timer, and in systemd's unit directories\n"
+        "of the same machine. Also finds this machine's timers by name: backup.timer.",
+        examples=["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"],
+    )
+    systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
+    kubernetes = add_command(
+        group,
+        "kubernetes",
+        import_kubernetes,
+        "import Kubernetes CronJobs",
+        more=f"{MORE}\n\n- reads standard input. Objects of other kinds are left out.",
+        examples=["kubectl get cronjobs -o yaml | dkron import kubernetes - --runtime kubernetes --dry-run"],
+    )
+    kubernetes.add_argument("files", metavar="FILE", nargs="+")
+    kubernetes.add_argument(
+        "--runtime",
+        default="",
+        metavar="COMMAND",
+        help="what runs the containers: kubernetes, where they stay in the cluster, or a command such as docker "
+        "(default: run commands without containers, where that is possible)",
+    )
+    nrpe = add_command(
+        group,
+        "nrpe",
+        import_nrpe,
+        "import the checks of Nagios' NRPE",
+        more=f"{MORE}\n\nFollows the file's includes.",
+        examples=["dkron import nrpe /etc/nagios/nrpe.cfg --schedule '@every 1m' --tag node=db1"],
+    )
+    nrpe.add_argument("file", metavar="FILE", type=Path)
+    nrpe.add_argument(
+        "--schedule", default="@every 5m", metavar="SCHEDULE", help="when to run each check (default: %(default)s)"
+    )
+    nrpe.add_argument(
+        "--concurrency-group",
+        default="",
+        metavar="NAME",
+        help="run as many of the checks at once as this group allows: one, or what `dkron group set NAME --max N` says",
+    )
+    commands = [crontab, systemd, kubernetes, nrpe]
+    for command in commands:
+        command.add_argument("--prefix", default="", metavar="TEXT", help="a prefix for the jobs' names")
+        add_pairs(command, "--tag", "run the jobs on nodes with this tag")
+    return commands
+
+
+def _line_name(text: str) -> tuple[int, str]:
+    from dkronpy.core.values.fields import check_name
+
+    line, name = pair(text)
+    if not line.isdecimal():
+        raise argparse.ArgumentTypeError(f"{line!r} is not the number of a line: write it like 3=backup")
+    try:
+        return int(line), check_name(name)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{name!r} {error}") from error
+
+
+def import_crontab(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.cron.files import find_crontabs
+    from dkronpy.features.migration.sources.cron.importer import read_crontabs
+    from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
+
+    if arguments.record:
+        return _print_recorded(context, arguments)
+
+    def read(_now: int) -> list[Mapped]:
+        given = _given(arguments, system=arguments.system)
+        crontabs = [*find_crontabs(arguments.files, given, _read_crontab, partial(_note, context))]
+        if arguments.names and len(crontabs) > 1:
+            raise ValueError("--name is for one crontab: write `# dkronpy name: NAME` above the lines instead")
+        crontabs = [_completed(context, crontab, dict(arguments.names)) for crontab in crontabs]
+        if any(crontab.cron == "vixie" for crontab in crontabs) and (names := _missing_variables()):
+            _note(context, f"cron also sets {names} from {_ENVIRONMENT}: put what the jobs need into the crontab")
+        return read_crontabs(crontabs, arguments.prefix)
+
+    origin = Origin([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
+    return _import(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
+
+
+def _given(arguments: Namespace, *, system: bool | None) -> Given:
+    from dkronpy.features.migration.model.move import CronKind
+    from dkronpy.features.migration.sources.cron.files import Given
+
+    return Given(system, arguments.user, CronKind(arguments.cron) if arguments.cron else None)
+
+
+def _read_crontab(name: str) -> str:
+    from dkronpy.features.migration.importer.lines import text_of
+
+    try:
+        return text_of(read_data(name))
+    except ValueError as error:
+        raise ValueError(f"{display_name(name)}: {error}") from None
+
+
+def _completed(context: Context, crontab: Crontab, names: dict[int, str]) -> Crontab:
+    """Return a crontab with the names for its lines, and with the user's word on its kind of cron if that matters.
+    Raises ValueError if a name is for a line without a job."""
+    from dkronpy.features.migration.model.move import CronKind
+    from dkronpy.features.migration.sources.cron.kinds import difference
+    from dkronpy.features.migration.sources.cron.lines import entries
+
+    if crontab.fix and (why := difference(crontab.text)):
+        if answer := _ask(
+            f"{plain(crontab.name)}, {plain(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
+        ):
+            crontab = crontab._replace(cron=CronKind(answer), fix="")
+        else:
+            _note(context, f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.fix}")
+    if names and (empty := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
+        raise ValueError(f"--name: {crontab.name} has no job in line {min(empty)}")
+    return crontab._replace(names=names)
+
+
+def _ask(question: str) -> str:
+    """Return the kind of cron that the user names on the terminal; empty if there is none, or no answer. Standard input
+    may be the crontab."""
+    if not sys.stderr.isatty():
+        return ""
+    try:
+        with open(_TERMINAL, encoding="utf-8", errors="replace") as terminal:
+            while os.tcgetpgrp(terminal.fileno()) == os.getpgrp():  # a process in the background would be stopped
+                sys.stderr.write(f"{question} ")
+                sys.stderr.flush()
+                answer = terminal.readline().strip().lower()
+                if kinds := [kind for kind in _CRONS if kind.startswith(answer)]:
+                    return kinds[0] if answer else ""
+    except OSError:  # the process has no terminal of its own
+        return ""
+    return ""
+
+
+def _note(context: Context, text: str) -> None:
+    context.note(f"dkron: {plain(text)}")
+
+
+def _missing_variables() -> str:
+    """Return the names of the variables that PAM gives to the jobs of this machine's cron, if any."""
+    try:
+        lines = _ENVIRONMENT.read_text(encoding="utf-8", errors="replace").splitlines()
+    except OSError:
+        return ""
+    names = [line.removeprefix("export ").partition("=")[0].strip() for line in lines if "=" in line]
+    return ", ".join(name for name in names if name != "PATH" and not name.startswith("#"))
+
+
+def _print_recorded(context: Context, arguments: Namespace) -> Exit:
+    """Print one crontab with its commands recorded. What can't be decoded or wrapped stays as it is, because the output
+    may replace the crontab at once."""
+    from dkronpy.features.migration.importer.lines import text_of
+    from dkronpy.features.migration.sources.cron.files import crontab_of
+    from dkronpy.features.migration.sources.cron.recording import recorded
+
+    if arguments.shadow or arguments.old_nodes:
+        raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", Exit.USAGE)
+    if len(arguments.files) > 1:
+        raise CommandError("--record prints one crontab: name one file", Exit.USAGE)
+    name: str = arguments.files[0]
+    try:
+        data = read_data(name)
+    except OSError as error:
+        raise CommandError(f"cannot read {name}: {error.strerror}", Exit.USAGE) from error
+    try:
+        text = text_of(data)
+    except ValueError:
+        text = data.decode(errors="surrogateescape")
+    system = False if name == "-" and arguments.system is None else arguments.system  # `crontab -l` names no users
+    try:
+        crontab = crontab_of(name, text, _given(arguments, system=system), partial(_note, context))
+        crontab = _completed(context, crontab, dict(arguments.names))
+    except ValueError as error:
+        context.output.write_bytes(data)  # an empty output would replace the crontab, too
+        raise CommandError(str(error), Exit.USAGE) from error
+    wrapped = recorded(crontab, arguments.prefix, _record_command(context, crontab))
+    for note in wrapped.notes:
+        _note(context, note)
+    context.output.write_bytes(wrapped.text.encode(errors="surrogateescape"))
+    return Exit.OK
+
+
+def _record_command(context: Context, crontab: Crontab) -> str:
+    """Return the shell's text for `dkron record` with this `dkron`, because cron has another PATH, and this server."""
+    text, place = (crontab.text, "the crontab") if crontab.cron == "vixie" else ("", "the environment of crond")
+    program = Path(sys.argv[0])
+    if program.name != "dkron":  # such as `python -m dkronpy`
+        program = Path(sys.executable).with_name("dkron")
+    words = [*([str(program.absolute())] if program.is_file() else [sys.executable, "-m", "dkronpy"]), "record"]
+    if context.url != DEFAULT_URL and "DKRON_API_URL" not in text:
+        words += ["--api", context.url]
+    for (option, variable), file in zip(FILES.items(), context.certificates, strict=True):
+        if file and variable not in text:
+            words += [option, str(Path(file).absolute())]
+    if context.token and "DKRON_API_TOKEN" not in text:
+        context.note(f"dkron: the server may want a token: set DKRON_API_TOKEN in {place}")
+    return shlex.join(words)
+
+
+def import_systemd(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.systemd.importer import read_timers
+
+    return _import(context, arguments, lambda now: read_timers(arguments.files, arguments.prefix, now))
+
+
+def import_kubernetes(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.kubernetes.importer import manifests, read_cron_jobs, with_former_names
+
+    def read(_now: int) -> list[Mapped]:
+        documents = [found for name in arguments.files for found in manifests(read_text(name), display_name(name))]
+        return read_cron_jobs(documents, arguments.prefix, arguments.runtime, partial(_note, context))
+
+    return _import(
+        context, arguments, read, lambda found, stored: (with_former_names(found, stored, arguments.prefix), [])
+    )
+
+
+def import_nrpe(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+
+    options = Options(arguments.schedule, arguments.prefix, arguments.concurrency_group)
+    return _import(context, arguments, lambda _now: read_nrpe(arguments.file, options, partial(_note, context)))
+
+
+def _import(
+    context: Context, arguments: Namespace, read: Callable[[int], list[Mapped]], match: MatchJobs | None = None
+) -> Exit:
+    from dkronpy.features.migration.importer.mapped import targeted
+
+    def targeted_jobs(now: int) -> list[Mapped]:
+        jobs = read(now)
+        if not jobs:
+            raise ValueError("no jobs found")
+        return [targeted(job, dict(arguments.tag)) for job in jobs]
+
+    return import_jobs(context, arguments, targeted_jobs, match)

@@ -1,0 +1,14 @@
+"""`python -m dkronpy.cli.record SPOOL`: the deliverer. Only recorders start it."""
+
+from __future__ import annotations
+
+import os
+import sys
+
+if __name__ == "__main__":
+    os.nice(10)  # before the imports, so that they don't delay a command that still runs
+    from pathlib import Path
+
+    from dkronpy.cli.record.deliverer import main
+
+    main(Path(sys.argv[1]))

@@ -1,0 +1,52 @@
+"""`dkron record`: describes the command for its help and the completion of shells. `recorder.py` carries it out."""
+
+from __future__ import annotations
+
+import argparse
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.record.command_line import OPTIONS, Wanted
+
+if TYPE_CHECKING:
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+
+
+def add_commands(commands: Subcommands) -> None:
+    record = add_command(
+        commands,
+        "record",
+        record_command,
+        "run a command here and record it like a run of the cluster",
+        more="""\
+The command runs also if no server can be reached: its result is delivered later.
+Output and exit code are those of the command. A job that doesn't exist is
+created. See docs/elsewhere.md.""",
+        examples=[
+            "dkron record backup -- /opt/backup.sh --all",
+            "30 2 * * * dkron record --schedule '30 2 * * *' backup -- /opt/backup.sh   # in a crontab",
+        ],
+    )
+    record.add_argument("job", metavar="JOB", type=_job_name)
+    record.add_argument("command", metavar="COMMAND", nargs="+", help="the command and its arguments, after --")
+    record.add_argument("--schedule", metavar="SCHEDULE", help="when the command is due; without a run, it is missed")
+    record.add_argument("--timezone", metavar="ZONE", help="the schedule's time zone (default: this machine's)")
+    record.add_argument("--grace", metavar="DURATION", help="how late a run may start (default: 1m)")
+
+
+def record_command(_context: Context, arguments: argparse.Namespace) -> int:
+    """Record what `dkronpy.cli.record.command_line` leaves to argparse, such as a job whose name isn't ASCII."""
+    from dkronpy.cli.record.recorder import record
+
+    options = {option[2:]: getattr(arguments, option[2:].replace("-", "_"), None) for option in OPTIONS}
+    return record(Wanted(arguments.job, {name: value for name, value in options.items() if value}, arguments.command))
+
+
+def _job_name(text: str) -> str:
+    from dkronpy.core.values.fields import check_name
+
+    try:
+        return check_name(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{text!r} {error}") from error

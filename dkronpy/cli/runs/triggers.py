@@ -1,0 +1,217 @@
+"""Triggering runs, and following them."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentTypeError
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.output import Column, Listing, pairs, plain
+from dkronpy.cli.base.parser import add_command, add_group, add_pairs, count, when
+from dkronpy.cli.base.terminal import show_relative, show_time
+from dkronpy.cli.runs.executions import cause, execution_listing
+from dkronpy.cli.runs.logs import OPEN, follow_run
+from dkronpy.client import Unavailable, Unreachable
+
+if TYPE_CHECKING:
+    from argparse import ArgumentParser, Namespace
+    from collections.abc import Iterable
+
+    from dkronpy.cli.base.context import Context
+    from dkronpy.cli.base.parser import Subcommands
+    from dkronpy.client import Execution
+
+# ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
+
+
+def follow_to_end(context: Context, job: str, group: int) -> int:
+    """Print a run's output as it is written, and how it ended. Returns the exit code for it. Ctrl-C only stops
+    following."""
+    executions: list[Execution] = []
+    success = False
+    told = {""}
+    try:
+        for run in follow_run(context, job, group):
+            executions, success = run["executions"], run["success"]
+            for reason in {cause(execution) for execution in executions if execution["state"] == "queued"} - told:
+                context.note(plain(f"dkron: {job} waits: {reason}"))
+                told.add(reason)
+    except KeyboardInterrupt:
+        _say_how_to_end(context, job, group, executions)
+        raise
+    last = [execution for execution in executions if execution["attempt"] == executions[-1]["attempt"]]
+    for execution in last:
+        if execution["state"] != "success":
+            context.note(plain(f"dkron: {_end(execution)}"))
+    return Exit.OK if success else _exit_code(last)
+
+
+def _exit_code(last: Iterable[Execution]) -> int:
+    """Return the exit code for a run that has failed: the highest of its last attempts, or 5 if there is none."""
+    codes = [execution["exit_code"] or 0 for execution in last if execution["state"] == "failed"]
+    return max(codes, default=0) or Exit.RUN_FAILED
+
+
+def _say_how_to_end(context: Context, job: str, group: int, run: Iterable[Execution]) -> None:
+    """Say that a run continues after Ctrl-C, or is still to come."""
+    if running := [execution["id"] for execution in run if execution["state"] in OPEN]:
+        context.note(f"\ndkron: {job} keeps running\n  Follow it again: dkron job logs {job} --follow")
+        for id in running:
+            context.note(f"  End it: dkron execution kill {job} {id}")
+    else:
+        context.note(f"\ndkron: {job} will still run\n  Cancel it: dkron trigger cancel {job} {group}")
+
+
+def _end(execution: Execution) -> str:
+    """Return how an execution without success ended: `backup failed on n1: exit code 3`."""
+    where = f" on {execution['node_name']}" if execution["node_name"] else ""
+    code = execution["exit_code"]
+    why = cause(execution) or ("" if code is None else f"exit code {code}")
+    state = execution["state"].replace("_", " ")
+    return f"{execution['job_name']} {state}{where}{': ' if why else ''}{why}"
+
+
+# ---- `dkron job run`, `dkron job trigger` and `dkron trigger …`: trigger runs, and list and cancel pending triggers.
+
+
+def add_commands_to(group: Subcommands) -> None:
+    """Add `dkron job run` and `dkron job trigger`."""
+    run = add_command(
+        group,
+        "run",
+        run_job,
+        "run a job now",
+        more="The server stores the request, so it survives a change of leader.",
+        examples=["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"],
+    )
+    _add_run_arguments(run)
+    trigger = add_command(
+        group,
+        "trigger",
+        run_job,
+        "run a job now or at a later time, with a description",
+        more="A run at a later time is treated like a scheduled fire: a pause, a calendar or a disabled job prevents "
+        "it, and catch-up decides how late it can start. A run without --at starts regardless.",
+        examples=[
+            "dkron job trigger deploy --at 2026-11-27T03:00 --type deploy --param VERSION=1.2",
+            "dkron job trigger backup --at +2h",
+        ],
+    )
+    _add_run_arguments(trigger)
+    trigger.add_argument(
+        "--at", type=_later, metavar="TIME", help="RFC 3339, local time, or +2h for in two hours (default: now)"
+    )
+    trigger.add_argument("--type", metavar="TEXT", help="a type of your choice, which the run can read")
+    trigger.add_argument("--description", metavar="TEXT", help="the purpose of the run")
+
+
+def _later(text: str) -> str:
+    """Parse the time of a run. Rejects `2h`, which means two hours ago for other commands."""
+    if (time := when(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
+        raise ArgumentTypeError(f"{text!r} is in the past: write +{text.strip()}")
+    return time
+
+
+def _key(text: str) -> str:
+    if not (text.strip() and text.isascii() and text.isprintable()):
+        raise ArgumentTypeError("must be printable ASCII characters, such as deploy-1.2")
+    return text
+
+
+def _add_run_arguments(command: ArgumentParser) -> None:
+    command.add_argument("name", metavar="JOB")
+    add_pairs(command, "--env", "an environment variable for this run")
+    add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+    command.add_argument(
+        "--idempotency-key",
+        type=_key,
+        metavar="KEY",
+        help="start no second run if the command is repeated with this key within 24 hours",
+    )
+    until = command.add_mutually_exclusive_group()
+    until.add_argument(
+        "--follow",
+        "-f",
+        action="store_true",
+        help="print the output of the run and its retries as it is written; exit with the command's exit code, or 5 if "
+        "it has none",
+    )
+    until.add_argument(
+        "--wait", action="store_true", help="wait for the run and its retries to end; exit with 5 if it did not succeed"
+    )
+
+
+def add_commands(commands: Subcommands) -> None:
+    group = add_group(commands, "trigger", "list and cancel pending triggers")
+    listing = add_command(
+        group,
+        "list",
+        list_triggers,
+        "list triggers whose run has not started",
+        examples=["dkron trigger list", "dkron trigger list --job deploy --format json"],
+    )
+    listing.add_argument("--job", metavar="JOB", default="", help="only triggers of this job")
+    cancel = add_command(
+        group,
+        "cancel",
+        cancel_trigger,
+        "cancel a trigger whose run has not started",
+        examples=["dkron trigger cancel deploy 1795770000000612345"],
+    )
+    cancel.add_argument("job", metavar="JOB")
+    cancel.add_argument("group", metavar="RUN", type=count, help="the group that `dkron trigger list` shows")
+
+
+def run_job(context: Context, arguments: Namespace) -> int:
+    more = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
+    key = arguments.idempotency_key or os.urandom(16).hex()
+    try:
+        group = context.client.run_job(
+            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **more
+        )
+    except (Unreachable, Unavailable) as error:
+        error.add_note(f"To try again without the risk of a second run, add --idempotency-key {key}")
+        raise
+    if arguments.follow:
+        return follow_to_end(context, arguments.name, group)
+    if not arguments.wait:
+        then = f" at {show_time(more['at'])}" if more["at"] else " now"
+        triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
+        context.output.done(triggered, f"Job {arguments.name} will run{then} as group {group}.")
+        return Exit.OK
+    run = context.client.wait(arguments.name, group)
+    context.output.rows(run["executions"], execution_listing(datetime.now(UTC)), "")
+    return Exit.OK if run["success"] else Exit.RUN_FAILED
+
+
+def trigger_listing(now: datetime) -> Listing:
+    return Listing(
+        (
+            Column("JOB", lambda trigger: trigger["job_name"], whole=True),
+            Column("GROUP", lambda trigger: str(trigger["group"]), whole=True),
+            Column("AT", lambda trigger: show_time(trigger["at"])),
+            Column("", lambda trigger: show_relative(trigger["at"], now), rank=3),
+            Column("TYPE", lambda trigger: trigger["trigger_type"], rank=1),
+            Column("BY", lambda trigger: trigger["triggered_by"], rank=2),
+            Column("DESCRIPTION", lambda trigger: trigger["trigger_description"], rank=4),
+            Column("ENVIRONMENT", lambda trigger: pairs(trigger["env"]), rank=5),
+        ),
+        (
+            *("job_name", "group", "at", "trigger", "trigger_type", "triggered_by", "triggered_at"),
+            *("trigger_description", "env"),
+        ),
+    )
+
+
+def list_triggers(context: Context, arguments: Namespace) -> Exit:
+    triggers = context.client.triggers(arguments.job)
+    context.output.rows(triggers, trigger_listing(context.now), "No pending triggers.")
+    return Exit.OK
+
+
+def cancel_trigger(context: Context, arguments: Namespace) -> Exit:
+    cancelled = context.client.cancel_trigger(arguments.job, arguments.group)
+    context.output.done(cancelled, f"Cancelled group {arguments.group} of job {arguments.job}.")
+    return Exit.OK

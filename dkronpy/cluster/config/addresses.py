@@ -1,0 +1,184 @@
+"""Addresses as users write them: `host`, `host:port`, `:port`, `[::1]:port`, `{{ GetPrivateIP }}:port`.
+
+The three templates are those of go-sockaddr that Dkron's users know. They prefer IPv4.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import re
+import socket
+import struct
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.net.sockets import ALL_IPV4
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+FORMS = "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
+
+_SIOCGIFADDR = 0x8915
+_ROUTE_UP = 0x1
+_PASSING = 0x01 | 0x08 | 0x20
+"""The flags of an IPv6 address that is temporary, belongs to another machine, or is deprecated."""
+_SHARED_SPACE = IPv4Network("100.64.0.0/10")
+_HOST_NAME = re.compile(
+    r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*\.?"
+)
+_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]]*)\]|(?P<host>[^\[\]:]*))(?::(?P<port>[^:]*))?")
+_TEMPLATE = re.compile(r"\{\{-?\s*(?P<function>\w*)(?:\s+[\"'](?P<argument>[^\"'{}]*)[\"'])?\s*-?\}\}")
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """A host (a name, or an IP address without brackets) and a port."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return join_host_port(self.host, self.port)
+
+    @property
+    def loopback(self) -> bool:
+        """Whether only this machine can reach it. A name other than localhost never counts: its meaning may change."""
+        ip = _ip(self.host)
+        return self.host.lower().rstrip(".") == "localhost" if ip is None else ip.is_loopback
+
+    @property
+    def unspecified(self) -> bool:
+        """Whether it stands for all interfaces."""
+        ip = _ip(self.host)
+        return ip is not None and ip.is_unspecified
+
+
+def parse_address(text: str, default_port: int) -> Address:
+    """Parse an address; a missing host means all IPv4 interfaces.
+
+    Raises ValueError for an invalid address, and for a template that matches no address of this machine."""
+    written = _TEMPLATE.sub(lambda template: join_host_port(_fill(template), None), text).strip()
+    if _ip(written) is not None:
+        return Address(written, default_port)
+    match = _ADDRESS.fullmatch(written)
+    if match is None or not written:
+        raise ValueError(f'"{text}" is not an address: {FORMS}')
+    if match["ipv6"] is not None and not isinstance(_ip(match["ipv6"]), IPv6Address):
+        raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {FORMS}')
+    host = match["ipv6"] or match["host"] or ALL_IPV4
+    if (
+        match["ipv6"] is None
+        and _ip(host) is None
+        and (host.replace(".", "").isdigit() or not _HOST_NAME.fullmatch(host))
+    ):
+        raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {FORMS}')
+    port = match["port"]
+    if port is None:
+        return Address(host, default_port)
+    if not (port.isascii() and port.isdigit() and len(port) <= 5 and int(port) <= 65535):
+        raise ValueError(f'"{text}": the port must be a number from 0 to 65535, not "{port}"')
+    return Address(host, int(port))
+
+
+def reachable_ip(preferred: int = 4) -> str | None:
+    """Return the address at which others most likely reach this machine, or None: one of the `preferred` IP version
+    before the other, and a private one before a public one."""
+    usable = [host for host in _addresses() if _private(host) or _public(host)]
+    return min(usable, key=lambda host: (ip_address(host).version != preferred, _public(host)), default=None)
+
+
+def _fill(match: re.Match[str]) -> str:
+    """Return the address that a template stands for."""
+    function, argument = match["function"], match["argument"]
+    if function == "GetInterfaceIP" and argument:
+        addresses = ipv6_addresses() | interface_addresses()
+        if argument not in addresses:
+            raise ValueError(
+                f'{match[0]}: no interface "{argument}" with an IP address; these have one: '
+                f"{', '.join(addresses) or 'none'}"
+            )
+        return addresses[argument]
+    if function not in ("GetPrivateIP", "GetPublicIP") or argument is not None:
+        raise ValueError(
+            f"{match[0]} is not supported: use {{{{ GetPrivateIP }}}}, {{{{ GetPublicIP }}}} "
+            'or {{ GetInterfaceIP "NAME" }}'
+        )
+    wanted = _private if function == "GetPrivateIP" else _public
+    address = next(filter(wanted, _addresses()), None)
+    if address is None:
+        raise ValueError(f"{match[0]}: this machine has no such address: write the address instead")
+    return address
+
+
+def _ip(host: str) -> IPv4Address | IPv6Address | None:
+    try:
+        return ip_address(host)
+    except ValueError:
+        return None
+
+
+def _private(host: str) -> bool:
+    ip = ip_address(host)
+    return (ip.is_private or ip in _SHARED_SPACE) and not (ip.is_loopback or ip.is_link_local or ip.is_unspecified)
+
+
+def _public(host: str) -> bool:
+    return ip_address(host).is_global
+
+
+def _addresses() -> Iterator[str]:
+    """Yield the machine's addresses: IPv4 before IPv6, and of each that of the default route's interface first."""
+    for addresses, default in ((interface_addresses(), default_interface()), (ipv6_addresses(), ipv6_interface())):
+        if default in addresses:
+            yield addresses[default]
+        yield from (host for name, host in addresses.items() if name != default)
+
+
+def interface_addresses() -> dict[str, str]:
+    """Return the first IPv4 address of each interface that has one, by the interface's name (see netdevice(7))."""
+    addresses: dict[str, str] = {}
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        for _, name in socket.if_nameindex():
+            try:
+                answer = fcntl.ioctl(probe, _SIOCGIFADDR, struct.pack("256s", name.encode()))
+            except OSError:
+                continue  # it has no address
+            addresses[name] = str(IPv4Address(answer[20:24]))
+    return addresses
+
+
+def default_interface(routes: Path = Path("/proc/net/route")) -> str | None:
+    """Return the interface of the default route with the lowest metric, or None. Reads the kernel's table."""
+    defaults = [
+        (int(row[6]), row[0])
+        for row in _rows(routes)[1:]
+        if row[1] == "00000000" and row[7] == "00000000" and int(row[3], 16) & _ROUTE_UP
+    ]
+    return min(defaults)[1] if defaults else None
+
+
+def ipv6_addresses(table: Path = Path("/proc/net/if_inet6")) -> dict[str, str]:
+    """Return a lasting IPv6 address of each interface that has one beyond its link, by the interface's name."""
+    return {
+        name: str(IPv6Address(int(digits, 16)))
+        for digits, _, _, scope, flags, name in _rows(table)
+        if scope == "00" and not int(flags, 16) & _PASSING
+    }
+
+
+def ipv6_interface(routes: Path = Path("/proc/net/ipv6_route")) -> str | None:
+    """Return what `default_interface` does, for IPv6."""
+    defaults = [(int(row[5], 16), row[9]) for row in _rows(routes) if row[1] == "00" and int(row[8], 16) & _ROUTE_UP]
+    return min(defaults)[1] if defaults else None
+
+
+def _rows(table: Path) -> list[list[str]]:
+    """Read a table of the kernel. It has none for a protocol that is switched off."""
+    try:
+        return [line.split() for line in table.read_text().splitlines()]
+    except OSError:
+        return []

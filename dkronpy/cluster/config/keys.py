@@ -1,0 +1,214 @@
+"""How settings are declared and named."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+from typing import TYPE_CHECKING
+
+from dkronpy.util.logs import one_line
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+# ---- The description of a setting, and its names in flags, the environment and files.
+
+
+class ConfigError(Exception):
+    """An invalid configuration. One line per problem says where it is and what is allowed."""
+
+    def __init__(self, problems: Iterable[str]) -> None:
+        super().__init__("\n".join(map(one_line, problems)))
+
+
+class ValueKind(Enum):
+    """The form in which users write a key's value."""
+
+    ONE = auto()
+    """One value."""
+    SWITCH = auto()
+    """True or false; a bare flag means true."""
+    LIST = auto()
+    """Several values: a repeated flag, a list in a file, or separated by commas anywhere."""
+    PEERS = auto()
+    """Like a list of addresses, but an entry may be a provider's line, which has blanks and quotes."""
+    TAGS = auto()
+    """Several `name=value`: separated by commas or blanks in the environment, a map or a list of maps in a file."""
+    LINES = auto()
+    """Several texts that may have blanks and commas: a repeated flag, a list in a file, or a line each."""
+    EXACT = auto()
+    """One value, including blanks and quotes around it."""
+    TEXT = auto()
+    """Like EXACT, but it may have several lines."""
+    HEADERS = auto()
+    """Several `name:value`, like a list. A comma only separates two of them if a name follows it."""
+
+
+class Group(Enum):
+    """The headings of the help and the documentation."""
+
+    NODE = "node"
+    NETWORK = "network"
+    SECURITY = "security"
+    SIGN_IN = "sign-in"
+    CLUSTER = "cluster"
+    STORAGE = "storage"
+    LOGGING = "logging"
+    METRICS = "metrics"
+    NOTIFICATIONS = "notifications"
+
+
+@dataclass(frozen=True, slots=True)
+class About:
+    """The help for a setting."""
+
+    group: Group
+    placeholder: str
+    meaning: str
+    default: str = ""
+    """Describes a default that is computed."""
+    reloadable: bool = False
+    """Whether a running node applies a change on HUP."""
+    flag: str = ""
+    """The flag's name if it differs from the field's."""
+    older: str = ""
+    """The name in earlier versions of Dkron, which works everywhere, too."""
+    kind: ValueKind | None = None
+    """The form of the value if the field's type doesn't say it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    """A setting's names: `name` in a file, `--flag`, and `variable` in the environment."""
+
+    name: str
+    flag: str
+    kind: ValueKind
+    about: About
+    default: str
+
+    @property
+    def variable(self) -> str:
+        return variable(self.flag)
+
+
+PREFIX = "DKRON_"
+
+
+def variable(flag: str) -> str:
+    """Return the environment variable for a flag."""
+    return PREFIX + flag.upper().replace("-", "_")
+
+
+def suggestion(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
+    """Return ` (did you mean …?)` if an allowed name is close to the wrong one, or is the only one with that word. Else
+    return an empty string."""
+    folded = {name.lower(): name for name in allowed}
+    matches = difflib.get_close_matches(wrong.lower(), folded, n=1)
+    if not matches:
+        matches = [name for name in folded if wrong.lower() in re.split("[-_]", name)]
+    return f" (did you mean {prefix}{folded[matches[0]]}?)" if len(matches) == 1 else ""
+
+
+# ---- Keys of Dkron (of any version) that have no effect here. They are accepted with a warning.
+
+_REASONS = {
+    "metrics are always served at /metrics": ["otel-endpoint", "enable-prometheus"],
+    "the election of the leader needs no tuning": [
+        *("raft-multiplier", "raft-duration", "fast", "bootstrap", "node-id", "reconcileinterval"),
+    ],
+    "gossip has fixed time limits": [
+        *("serf-reconnect-timeout", "reconnect-interval", "reconnect-timeout", "tombstone-timeout"),
+        *("snapshot-path", "keyring-file", "rejoin-after-leave", "disable-name-resolution", "interface"),
+    ],
+    "to use TLS, write https:// in backend-machine or set backend-ca-file, backend-cert-file and backend-key-file": [
+        *("backend-tls", "etcd-config-file-path"),
+    ],
+    "see Security in docs/configuration.md": [
+        *("username", "password", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth"),
+        *("client-crl-file", "auto-tls", "disable-http-tls", "acl"),
+    ],
+    "a second cluster stands by with standby-of: see docs/standby.md": ["federation-mode"],
+    "the leader repeats an order until the node answers": [
+        *("agent-run-max-retries", "agent-run-retry-initial-interval", "agent-run-retry-max-interval"),
+    ],
+    "every server has the dashboard": ["ui"],
+    "dkronpy never reports usage": ["disable-usage-stats"],
+    "dkronpy has no such mode": ["devmode"],
+}
+IGNORED: dict[str, str] = {name: reason for reason, names in _REASONS.items() for name in names}
+"""Why each key has no effect."""
+IGNORED_SWITCHES = frozenset(
+    [
+        *("backend-tls", "enable-prometheus", "fast", "bootstrap", "rejoin-after-leave", "disable-name-resolution"),
+        *("client-cert-auth", "auto-tls", "disable-http-tls", "ui", "disable-usage-stats", "devmode"),
+    ]
+)
+"""The keys that take no value as a flag."""
+
+
+# ---- Settings with a fixed set of values.
+
+
+class Backend(StrEnum):
+    """The store that holds jobs and runs in flight."""
+
+    EMBEDDED = "embedded"
+    """SQLite in the data directory; for one server."""
+    ETCD = "etcd"
+    CONSUL = "consul"
+    ZOOKEEPER = "zookeeper"
+    REDIS = "redis"
+    DYNAMODB = "dynamodb"
+
+
+BACKEND_ALIASES = {"boltdb": "embedded", "etcdv3": "etcd", "zk": "zookeeper"}
+
+
+class TakeOver(StrEnum):
+    """When a server takes over Dkron's data from its data directory."""
+
+    MAJORITY = "majority"
+    ALONE = "alone"
+    NEVER = "never"
+
+
+class JobDirRemove(StrEnum):
+    """How to handle a job that disappears from the job directory."""
+
+    DISABLE = "disable"
+    """Disable it until it is back; keep its history."""
+    DELETE = "delete"
+    """Delete it with its history."""
+
+
+class Profile(StrEnum):
+    """The timing of gossip."""
+
+    LAN = "lan"
+    """Nodes in one network."""
+    WAN = "wan"
+    """Nodes far apart: slower to suspect a failure."""
+    LOCAL = "local"
+    """Nodes on one machine: faster."""
+
+
+class LogLevel(StrEnum):
+    """The lowest level that is logged."""
+
+    DEBUG = "debug"
+    INFO = "info"
+    WARNING = "warning"
+    ERROR = "error"
+    CRITICAL = "critical"
+
+
+class LogFormat(StrEnum):
+    """The format of log lines."""
+
+    TEXT = "text"
+    """Readable text."""
+    JSON = "json"
+    """One object per line."""

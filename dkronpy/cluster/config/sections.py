@@ -1,0 +1,260 @@
+"""The sections of `Settings` for notifications and for signing in."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from ipaddress import IPv4Network, IPv6Network
+from pathlib import Path
+from typing import Annotated
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, BaseModel, Field
+
+from dkronpy.cluster.config import values
+from dkronpy.cluster.config.keys import About, Group, ValueKind
+from dkronpy.core.values.units import parse_duration
+
+# ---- The settings of notifications and reports. All of them are part of `Settings`.
+
+SMTP_PORT = 25
+_about_notifications = partial(About, Group.NOTIFICATIONS, reloadable=True)
+
+
+class NotificationSettings(BaseModel):
+    """What and whom a server tells. Most of these settings are Dkron's, and have Dkron's names."""
+
+    notify_after: Annotated[
+        int,
+        values.duration(0),
+        About(
+            Group.NOTIFICATIONS,
+            "DURATION",
+            "how long to wait after a failure for others, so that one message can report them together",
+        ),
+    ] = parse_duration("1m")
+    public_url: Annotated[
+        str,
+        values.web_address,
+        About(
+            Group.NOTIFICATIONS,
+            "URL",
+            "where people reach the dashboard, without its /ui/; notifications link to it",
+            "none",
+            reloadable=True,
+        ),
+    ] = ""
+    heartbeat_url: Annotated[
+        str,
+        values.secret_url,
+        About(
+            Group.NOTIFICATIONS,
+            "URL",
+            "a monitor's URL that the leader calls each minute while the cluster schedules; set it on every server, in "
+            "the environment or a file",
+            "none",
+        ),
+    ] = Field(default="", repr=False)
+
+    mail_host: Annotated[
+        str,
+        _about_notifications(
+            "HOST",
+            "the mail server for Dkron's reports: every run of a job with owner_email is mailed, unless the job "
+            "names its channels. Notifications don't need it",
+            "none",
+        ),
+    ] = ""
+    mail_port: Annotated[
+        int,
+        values.whole(0, 65535),
+        AfterValidator(lambda port: port or SMTP_PORT),
+        _about_notifications("PORT", "the port of the mail server; 0 means 25"),
+    ] = SMTP_PORT
+    mail_username: Annotated[
+        str, _about_notifications("NAME", "the user of the mail server, if it needs one", "none")
+    ] = ""
+    mail_password: Annotated[
+        str,
+        _about_notifications(
+            "PASSWORD",
+            "that user's password; set it in the environment or a file, not in a flag",
+            "none",
+            kind=ValueKind.EXACT,
+        ),
+    ] = Field(default="", repr=False)
+    mail_from: Annotated[str, _about_notifications("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
+    mail_helo: Annotated[
+        str,
+        values.helo,
+        _about_notifications(
+            "NAME", "the name with which this server greets mail servers", "its full name, or else its address"
+        ),
+    ] = ""
+    mail_subject_prefix: Annotated[
+        str, _about_notifications("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
+    ] = "[Dkron]"
+    mail_payload: Annotated[
+        str,
+        values.template,
+        _about_notifications("TEMPLATE", "the text of a report by mail", "the output", kind=ValueKind.TEXT),
+    ] = ""
+
+    webhook_endpoint: Annotated[
+        str,
+        values.secret_url,
+        _about_notifications("URL", "where to POST a report after each execution", "none", older="webhook-url"),
+    ] = Field(default="", repr=False)
+    webhook_payload: Annotated[
+        str,
+        values.template,
+        _about_notifications(
+            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
+        ),
+    ] = Field(default="", repr=False)
+    webhook_headers: Annotated[
+        tuple[tuple[str, str], ...],
+        values.headers,
+        _about_notifications(
+            "NAME:VALUE", "a header of that request; repeatable", older="webhook-header", kind=ValueKind.HEADERS
+        ),
+    ] = Field(default=(), repr=False)
+    pre_webhook_endpoint: Annotated[
+        str,
+        values.secret_url,
+        _about_notifications("URL", "where to POST a report when an execution starts", "none", older="pre-webhook-url"),
+    ] = Field(default="", repr=False)
+    pre_webhook_payload: Annotated[
+        str,
+        values.template,
+        _about_notifications(
+            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
+        ),
+    ] = Field(default="", repr=False)
+    pre_webhook_headers: Annotated[
+        tuple[tuple[str, str], ...],
+        values.headers,
+        _about_notifications(
+            "NAME:VALUE", "a header of that request; repeatable", older="pre-webhook-header", kind=ValueKind.HEADERS
+        ),
+    ] = Field(default=(), repr=False)
+    cronitor_endpoint: Annotated[
+        str,
+        values.secret_url,
+        _about_notifications("URL", "tell Cronitor at this address when an execution starts and ends", "none"),
+    ] = Field(default="", repr=False)
+
+
+# ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers. All of them are part of
+# `Settings`.
+
+_about_sign_in = partial(About, Group.SIGN_IN, reloadable=True)
+
+
+class SignInSettings(BaseModel):
+    """Who may sign in to the servers, and how. Each server needs the same values."""
+
+    oidc_issuer: Annotated[
+        str,
+        values.issuer,
+        _about_sign_in(
+            "URL", "let people sign in at this OpenID Connect provider, and require it for HTTP requests", "none"
+        ),
+    ] = ""
+    oidc_name: Annotated[str, _about_sign_in("NAME", "what the dashboard calls the provider", "the issuer's host")] = ""
+    oidc_client_id: Annotated[str, _about_sign_in("ID", "the name of this cluster at the provider", "none")] = ""
+    oidc_client_secret: Annotated[
+        str,
+        _about_sign_in(
+            "SECRET",
+            "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
+            "none",
+            kind=ValueKind.EXACT,
+        ),
+    ] = Field(default="", repr=False)
+    oidc_client_secret_file: Annotated[
+        Path | None, values.optional_path, _about_sign_in("FILE", "a file with that secret, read for each sign-in")
+    ] = None
+    oidc_scopes: Annotated[
+        tuple[str, ...],
+        _about_sign_in("SCOPE", "a scope to ask for; repeatable; some providers need groups", "openid,profile,email"),
+    ] = ("openid", "profile", "email")
+    oidc_groups_claim: Annotated[
+        str, _about_sign_in("CLAIM", "where the provider says in which groups somebody is")
+    ] = "groups"
+    oidc_name_claim: Annotated[
+        str,
+        _about_sign_in(
+            "CLAIM",
+            "the name under which changes are recorded; people must not be able to choose it freely",
+            "preferred_username, or else email",
+        ),
+    ] = ""
+    oidc_ca_file: Annotated[
+        Path | None,
+        values.optional_path,
+        _about_sign_in("FILE", "the CA to trust for TLS to the provider; none means the system's CAs"),
+    ] = None
+
+    auth_proxy_header: Annotated[
+        str,
+        values.header_name,
+        _about_sign_in(
+            "NAME", "the header in which a proxy that signs people in names them, such as Remote-User", "none"
+        ),
+    ] = ""
+    auth_proxy_groups_header: Annotated[
+        str,
+        values.header_name,
+        _about_sign_in("NAME", "the header in which it names their groups, separated by commas", "none"),
+    ] = ""
+    auth_proxy_from: Annotated[
+        tuple[IPv4Network | IPv6Network, ...],
+        values.networks,
+        _about_sign_in(
+            "ADDR", "an address or network of that proxy; repeatable; these headers count from nowhere else"
+        ),
+    ] = ()
+
+    sign_in_admins: Annotated[
+        tuple[str, ...],
+        _about_sign_in("GROUP", "a group whose members have the role admin, or user:NAME for one person; repeatable"),
+    ] = ()
+    session_lifetime: Annotated[
+        int,
+        values.duration(parse_duration("1m")),
+        _about_sign_in("DURATION", "how long a sign-in by OpenID Connect lasts"),
+    ] = parse_duration("12h")
+
+    @property
+    def knows_people(self) -> bool:
+        """Whether people can sign in, so that requests are not let in without."""
+        return bool(self.oidc_issuer or self.auth_proxy_header)
+
+    @property
+    def provider_name(self) -> str:
+        return self.oidc_name or urlsplit(self.oidc_issuer).hostname or ""
+
+    @property
+    def name_claims(self) -> tuple[str, ...]:
+        """Where the provider says somebody's name: the first of them counts that is there."""
+        return (self.oidc_name_claim,) if self.oidc_name_claim else ("preferred_username", "email")
+
+    def sign_in_conflicts(self) -> Iterator[str]:
+        """Yield a problem for each set of these settings that don't work together."""
+        if self.oidc_issuer and not self.oidc_client_id:
+            yield f"oidc-issuer {self.oidc_issuer}: add oidc-client-id, which the provider gives you"
+        if self.oidc_client_id and not self.oidc_issuer:
+            yield f"oidc-client-id {self.oidc_client_id}: add oidc-issuer, the provider's URL"
+        if self.oidc_client_secret and self.oidc_client_secret_file:
+            yield "oidc-client-secret and oidc-client-secret-file: set only one of them"
+        if self.auth_proxy_header and not self.auth_proxy_from:
+            yield (
+                f"auth-proxy-header {self.auth_proxy_header}: add auth-proxy-from with the proxy's address, because "
+                "anybody else could send this header, too"
+            )
+        if (self.auth_proxy_from or self.auth_proxy_groups_header) and not self.auth_proxy_header:
+            yield (
+                "auth-proxy-from and auth-proxy-groups-header: add auth-proxy-header, or remove them; a proxy that "
+                "signs nobody in belongs in trusted-proxies"
+            )

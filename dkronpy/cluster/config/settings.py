@@ -1,0 +1,712 @@
+"""The settings of one node. Each field declares one setting: its type, parser, help and default."""
+
+from __future__ import annotations
+
+import socket
+from ipaddress import IPv4Network, IPv6Network
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Self, get_origin
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, ValidationInfo, model_validator
+
+from dkronpy.cluster.config import values
+from dkronpy.cluster.config.addresses import Address, parse_address, reachable_ip
+from dkronpy.cluster.config.keys import (
+    BACKEND_ALIASES,
+    About,
+    Backend,
+    Group,
+    JobDirRemove,
+    Key,
+    LogFormat,
+    LogLevel,
+    Profile,
+    TakeOver,
+    ValueKind,
+)
+from dkronpy.cluster.config.sections import NotificationSettings, SignInSettings
+from dkronpy.cluster.config.tokens import Token
+from dkronpy.cluster.discovery.providers import Lookup
+from dkronpy.core.model.nodes.limits import parse_command
+from dkronpy.core.model.retention import NO_LIMIT
+from dkronpy.core.values.units import format_duration, parse_duration, parse_size
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from pydantic.fields import FieldInfo
+
+HTTP_PORT = 8080
+GOSSIP_PORT = 8946
+RPC_PORT = 6868
+METRICS_PORT = 8947
+STATSD_PORT = 8125
+MIN_ETCD_QUOTA = parse_size("1GB")
+"""The log of the history may take 256 MB, and old revisions as much again."""
+MIN_LOST_AFTER = parse_duration("10s")
+"""A node that has lost contact may start runs for this long (ns), so no run counts as lost earlier."""
+MIN_STANDBY_AFTER = parse_duration("10s")
+"""A cluster may be without a leader for nearly this long (ns) when one fails."""
+
+
+def _default_history(data: dict[str, Any]) -> str:
+    embedded = data.get("backend", Backend.EMBEDDED) is Backend.EMBEDDED
+    return f"sqlite:{data['data_dir'] / 'history.db'}" if embedded else "store"
+
+
+def _default_advertise(data: dict[str, Any]) -> Address:
+    """Return `bind_addr`, or this machine's likeliest address if that stands for all interfaces."""
+    bind: Address = data["bind_addr"]
+    if not bind.unspecified:
+        return bind
+    return Address(reachable_ip(4 if bind.host == ALL_IPV4 else 6) or bind.host, bind.port)
+
+
+def etcd_port_for(rpc_port: int) -> int:
+    """Return the default port of etcd. It follows that of RPC, so that servers on one machine need no more options."""
+    return rpc_port + 1000 if rpc_port + 1000 <= 65535 else rpc_port - 1000
+
+
+def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
+    bind: Address = info.data.get("bind_addr", Address("", GOSSIP_PORT))
+    return parse_address(value, bind.port) if isinstance(value, str) else value
+
+
+class Settings(SignInSettings, NotificationSettings):
+    """A node's settings: checked, and with every default filled in. Durations are in ns; addresses are resolved.
+
+    Raises pydantic.ValidationError for invalid values; `load` turns that into ConfigError.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    server: Annotated[
+        bool,
+        values.switch,
+        About(Group.NODE, "", "run as a server: serve the HTTP API and take part in electing the leader"),
+    ] = False
+    node_name: Annotated[
+        str, values.name, About(Group.NODE, "NAME", "the node's name, unique in the cluster", "the host name")
+    ] = Field(default_factory=socket.gethostname, validate_default=True)
+    tags: Annotated[
+        dict[str, str],
+        values.tags,
+        About(
+            Group.NODE,
+            "NAME=VALUE",
+            "a tag by which jobs can pick this node; repeatable; replaces all tags of the file",
+            "none",
+            reloadable=True,
+            flag="tag",
+        ),
+    ] = Field(default_factory=dict[str, str])
+    region: Annotated[str, values.name, About(Group.NODE, "NAME", "the node's region, also its tag region")] = "global"
+    datacenter: Annotated[str, values.name, About(Group.NODE, "NAME", "the node's data centre, also its tag dc")] = (
+        "dc1"
+    )
+
+    http_addr: Annotated[
+        Address, values.address(HTTP_PORT), About(Group.NETWORK, "ADDR", "where a server's HTTP API listens")
+    ] = Address("127.0.0.1", HTTP_PORT)
+    bind_addr: Annotated[
+        Address,
+        values.address(GOSSIP_PORT),
+        About(Group.NETWORK, "ADDR", "where gossip listens; RPC listens on the same host"),
+    ] = Address("127.0.0.1", GOSSIP_PORT)
+    advertise_addr: Annotated[
+        Address,
+        BeforeValidator(_parse_advertise),
+        About(
+            Group.NETWORK,
+            "ADDR",
+            "where other nodes reach this node's gossip",
+            "bind-addr, or this machine's address",
+        ),
+    ] = Field(default_factory=_default_advertise)
+    rpc_port: Annotated[int, values.whole(0, 65535), About(Group.NETWORK, "PORT", "where RPC listens")] = RPC_PORT
+    advertise_rpc_port: Annotated[
+        int,
+        values.whole(0, 65535),
+        AfterValidator(lambda port, info: port or info.data.get("rpc_port", 0)),
+        About(Group.NETWORK, "PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
+    ] = Field(default=0, validate_default=True)
+    etcd_port: Annotated[
+        int,
+        values.whole(1, 65535),
+        About(Group.NETWORK, "PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
+    ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
+
+    http_token_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(
+            Group.SECURITY,
+            "FILE",
+            "require a token from this file for HTTP requests; one per line: read|write TOKEN [NAME]",
+            reloadable=True,
+        ),
+    ] = None
+    http_cert_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.SECURITY, "FILE", "this server's certificate, for TLS on the HTTP API"),
+    ] = None
+    http_key_file: Annotated[
+        Path | None, values.optional_path, About(Group.SECURITY, "FILE", "the private key of that certificate")
+    ] = None
+    http_client_ca_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.SECURITY, "FILE", "only answer callers with a certificate that this CA has signed"),
+    ] = None
+    allow_unauthenticated: Annotated[
+        bool, values.switch, About(Group.SECURITY, "", "accept HTTP requests without tokens from other machines")
+    ] = False
+    cors_origin: Annotated[
+        tuple[str, ...],
+        values.origins,
+        About(Group.SECURITY, "ORIGIN", "a web site whose pages may use the HTTP API; repeatable; * allows every site"),
+    ] = ()
+    trusted_proxies: Annotated[
+        tuple[IPv4Network | IPv6Network, ...],
+        values.networks,
+        About(
+            Group.SECURITY,
+            "ADDR",
+            "an address or network of a proxy whose X-Forwarded-For names the sender of a request; repeatable",
+            reloadable=True,
+        ),
+    ] = ()
+    encrypt: Annotated[
+        bytes | None,
+        values.gossip_key,
+        About(Group.SECURITY, "KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
+    ] = Field(default=None, repr=False)
+    allow_unencrypted: Annotated[bool, values.switch, About(Group.SECURITY, "", "accept other nodes without a key")] = (
+        False
+    )
+    allow_su: Annotated[
+        tuple[str, ...] | None,
+        values.allowed(values.check_user),
+        About(
+            Group.SECURITY,
+            "USER",
+            "the users as which jobs may run on this node; repeatable; * fits any text; none: only the agent's user",
+            "any",
+            reloadable=True,
+            kind=ValueKind.LIST,
+        ),
+    ] = None
+    allow_executors: Annotated[
+        tuple[str, ...] | None,
+        values.allowed(values.check_executor),
+        About(
+            Group.SECURITY,
+            "NAME",
+            "the executors that this node runs, such as shell; repeatable; none: it runs no jobs",
+            "all",
+            reloadable=True,
+            kind=ValueKind.LIST,
+        ),
+    ] = None
+    allow_commands: Annotated[
+        tuple[str, ...] | None,
+        values.allowed(parse_command),
+        About(
+            Group.SECURITY,
+            "COMMAND",
+            "a command that this node runs, as in docs/security.md; repeatable; none: no command",
+            "any",
+            reloadable=True,
+            kind=ValueKind.LINES,
+        ),
+    ] = None
+    rpc_cert_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.SECURITY, "FILE", "this node's certificate, for TLS between nodes"),
+    ] = None
+    rpc_key_file: Annotated[
+        Path | None, values.optional_path, About(Group.SECURITY, "FILE", "the private key of that certificate")
+    ] = None
+    rpc_ca_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.SECURITY, "FILE", "the CA that signed all nodes' certificates"),
+    ] = None
+    rpc_tls_optional: Annotated[
+        bool,
+        values.switch,
+        About(
+            Group.SECURITY,
+            "",
+            "allow connections without TLS to nodes that have no certificate yet; only while you turn TLS on",
+        ),
+    ] = False
+
+    join: Annotated[
+        tuple[Address, ...],
+        values.peers(GOSSIP_PORT),
+        About(Group.CLUSTER, "ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
+    ] = ()
+    retry_join: Annotated[
+        tuple[Address | Lookup, ...],
+        values.peers(GOSSIP_PORT, providers=True),
+        About(
+            Group.CLUSTER,
+            "ADDR",
+            "a node to join, retried until it answers, or provider=NAME with options as in docs/clustering.md; "
+            "repeatable",
+            kind=ValueKind.PEERS,
+        ),
+    ] = ()
+    retry_interval: Annotated[
+        int, values.duration(1), About(Group.CLUSTER, "DURATION", "how long to wait between attempts of retry-join")
+    ] = parse_duration("30s")
+    retry_max: Annotated[
+        int,
+        values.whole(0, 10**9),
+        About(Group.CLUSTER, "NUMBER", "how many attempts retry-join makes before it gives up; 0 means no limit"),
+    ] = 0
+    bootstrap_expect: Annotated[
+        int,
+        values.whole(0, 1000),
+        About(Group.CLUSTER, "NUMBER", "how many servers must be present before they elect the first leader"),
+    ] = 0
+    profile: Annotated[
+        Profile, values.choice(Profile), About(Group.CLUSTER, "NAME", "the timing of gossip: lan, wan or local")
+    ] = Profile.LAN
+    lost_after: Annotated[
+        int,
+        values.duration(MIN_LOST_AFTER),
+        About(
+            Group.CLUSTER,
+            "DURATION",
+            "how long a node may be out of contact before its runs count as lost; at least 10s",
+        ),
+    ] = parse_duration("2m")
+    standby_of: Annotated[
+        tuple[str, ...],
+        values.web_addresses,
+        About(Group.CLUSTER, "URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
+    ] = ()
+    standby_token: Annotated[
+        str,
+        About(Group.CLUSTER, "TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none"),
+    ] = Field(default="", repr=False)
+    standby_after: Annotated[
+        int,
+        values.duration(0),
+        About(
+            Group.CLUSTER,
+            "DURATION",
+            "how long that cluster may be silent before this one takes over; at least 10s",
+            "only on command",
+        ),
+    ] = 0
+
+    data_dir: Annotated[Path, values.path, About(Group.STORAGE, "DIR", "where the node keeps its files")] = Path(
+        "dkron.data"
+    )
+    take_over: Annotated[
+        TakeOver,
+        values.choice(TakeOver),
+        About(
+            Group.STORAGE,
+            "WHEN",
+            "when a new cluster takes over the jobs that Dkron has left in data-dir: once the majority of its servers "
+            "is replaced, alone (at once), or never",
+        ),
+    ] = TakeOver.MAJORITY
+    job_dir: Annotated[
+        Path | None,
+        values.optional_path,
+        About(
+            Group.STORAGE,
+            "DIR",
+            "keep the cluster's jobs in sync with this configuration directory of dsari; for servers",
+        ),
+    ] = None
+    job_dir_remove: Annotated[
+        JobDirRemove,
+        values.choice(JobDirRemove),
+        About(
+            Group.STORAGE,
+            "ACTION",
+            "what to do with jobs that disappear from job-dir: disable them until they are back, or delete them with "
+            "their history",
+        ),
+    ] = JobDirRemove.DISABLE
+    trigger_dir: Annotated[
+        Path,
+        values.path,
+        About(
+            Group.STORAGE,
+            "DIR",
+            "where a server looks for trigger files, DIR/JOB/trigger.json or .yaml; servers may share it",
+            "DATA-DIR/trigger",
+        ),
+    ] = Field(default_factory=lambda data: data["data_dir"] / "trigger")
+    backend: Annotated[
+        Backend,
+        values.choice(Backend, BACKEND_ALIASES),
+        About(
+            Group.STORAGE,
+            "NAME",
+            "the store of jobs and runs in flight: embedded (or boltdb), which the servers keep themselves; or etcd "
+            "(etcdv3), consul, zookeeper (zk), redis or dynamodb",
+        ),
+    ] = Backend.EMBEDDED
+    etcd: Annotated[
+        str, About(Group.STORAGE, "PROGRAM", "the etcd that several servers run for their embedded store")
+    ] = "etcd"
+    etcd_quota: Annotated[
+        int, values.size(MIN_ETCD_QUOTA), About(Group.STORAGE, "SIZE", "how large that etcd's file may grow", "4GB")
+    ] = parse_size("4GB")
+    backend_machine: Annotated[
+        tuple[str, ...],
+        About(Group.STORAGE, "ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
+    ] = ()
+    backend_username: Annotated[str, About(Group.STORAGE, "NAME", "the user of the store, if it has users", "none")] = (
+        ""
+    )
+    backend_password: Annotated[
+        str,
+        About(
+            Group.STORAGE,
+            "PASSWORD",
+            "that user's password, or a token; set it in the environment or a file, not in a flag",
+            "none",
+            kind=ValueKind.EXACT,
+        ),
+    ] = Field(default="", repr=False)
+    backend_sentinel_username: Annotated[
+        str, About(Group.STORAGE, "NAME", "the user of Redis' Sentinels, if it is not the default user", "none")
+    ] = ""
+    backend_sentinel_password: Annotated[
+        str,
+        About(
+            Group.STORAGE,
+            "PASSWORD",
+            "the password of Redis' Sentinels, if it is not backend-password",
+            "none",
+            kind=ValueKind.EXACT,
+        ),
+    ] = Field(default="", repr=False)
+    backend_ca_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.STORAGE, "FILE", "the CA to trust for TLS to the store; none means the system's CAs"),
+    ] = None
+    backend_cert_file: Annotated[
+        Path | None, values.optional_path, About(Group.STORAGE, "FILE", "this node's certificate for the store")
+    ] = None
+    backend_key_file: Annotated[
+        Path | None, values.optional_path, About(Group.STORAGE, "FILE", "the private key of that certificate")
+    ] = None
+    keyspace: Annotated[str, values.keyspace, About(Group.STORAGE, "PREFIX", "the prefix of all keys in the store")] = (
+        "dkron"
+    )
+    history: Annotated[
+        str,
+        values.history,
+        About(
+            Group.STORAGE,
+            "URL",
+            "where finished executions are kept: sqlite:PATH, postgresql://…, mysql://… or mongodb://… (see "
+            "docs/history.md), or store, the default of shared stores",
+            "sqlite:DATA-DIR/history.db",
+        ),
+    ] = Field(default_factory=_default_history, repr=False)
+    history_password: Annotated[
+        str,
+        About(
+            Group.STORAGE,
+            "PASSWORD",
+            "the password for the database of the history, if its URL has none; set it in the environment or a file, "
+            "not in a flag",
+            "none",
+            kind=ValueKind.EXACT,
+        ),
+    ] = Field(default="", repr=False)
+    history_password_file: Annotated[
+        Path | None,
+        values.optional_path,
+        About(Group.STORAGE, "FILE", "a file with that password, read again for each new connection"),
+    ] = None
+    retention_count: Annotated[
+        int,
+        values.limit(values.parse_count, values.MAX_COUNT),
+        About(Group.STORAGE, "NUMBER", "how many executions of each job the history keeps, or none"),
+    ] = 1000
+    retention_age: Annotated[
+        int | None,
+        values.age,
+        About(Group.STORAGE, "DURATION", "how long the history keeps executions, or none", "none"),
+    ] = None
+    retention_size: Annotated[
+        int | None,
+        values.limit(parse_size),
+        About(Group.STORAGE, "SIZE", "how much output of each job the history keeps, such as 500MB, or none", "none"),
+    ] = None
+    retention_failed_count: Annotated[
+        int | None,
+        values.limit(values.parse_count),
+        About(Group.STORAGE, "NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
+    ] = None
+    retention_failed_age: Annotated[
+        int | None,
+        values.age,
+        About(Group.STORAGE, "DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
+    ] = None
+    retention_output: Annotated[
+        int,
+        values.limit(parse_size, NO_LIMIT),
+        About(Group.STORAGE, "SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
+    ] = 256_000
+    retention_activity: Annotated[
+        int | None,
+        values.age,
+        About(Group.STORAGE, "DURATION", "how long the history keeps the audit log, or none"),
+    ] = parse_duration("365d")
+
+    log_level: Annotated[
+        LogLevel,
+        values.choice(LogLevel, {"warn": "warning", "fatal": "critical", "panic": "critical"}),
+        About(
+            Group.LOGGING,
+            "LEVEL",
+            "the lowest level to log: debug, info, warning (warn), error or critical (fatal, panic)",
+            reloadable=True,
+        ),
+    ] = LogLevel.INFO
+    log_format: Annotated[
+        LogFormat, values.choice(LogFormat), About(Group.LOGGING, "FORMAT", "text, or json: one object per line")
+    ] = LogFormat.TEXT
+    activity_log: Annotated[
+        str,
+        values.activity_log,
+        About(
+            Group.LOGGING,
+            "FILE",
+            "append each act that this server records to this file, as a line of JSON; or send it to syslog: write "
+            "syslog, or udp:// or tcp://HOST:PORT",
+            "none",
+        ),
+    ] = ""
+
+    metrics_addr: Annotated[
+        Address | None,
+        values.optional_address(METRICS_PORT),
+        About(
+            Group.METRICS,
+            "ADDR",
+            "also serve a server's /metrics here, without a token or TLS, and without those of single jobs; "
+            "the default port is 8947",
+        ),
+    ] = None
+    metrics_addr_jobs: Annotated[
+        bool,
+        values.switch,
+        About(Group.METRICS, "", "show the metrics of single jobs at metrics-addr, and so their names"),
+    ] = False
+    metrics_quantiles: Annotated[
+        tuple[float, ...],
+        values.quantiles,
+        About(
+            Group.METRICS,
+            "NUMBER",
+            "the quantiles of each job's durations and latencies, from 0 to 1; repeatable",
+            "0.01,0.1,0.5,0.9,0.99",
+        ),
+    ] = (0.01, 0.1, 0.5, 0.9, 0.99)
+    metrics_dsari_names: Annotated[
+        bool,
+        values.switch,
+        About(Group.METRICS, "", "also serve the jobs' metrics under the names of dsari's exporter"),
+    ] = False
+    statsd_addr: Annotated[
+        Address | None,
+        values.optional_peer(STATSD_PORT),
+        About(Group.METRICS, "ADDR", "send metrics to this statsd, by UDP; the default port is 8125"),
+    ] = None
+    dog_statsd_addr: Annotated[
+        Address | None,
+        values.optional_peer(STATSD_PORT),
+        About(Group.METRICS, "ADDR", "send metrics with tags to this DogStatsD"),
+    ] = None
+    dog_statsd_tags: Annotated[
+        tuple[str, ...],
+        values.statsd_tags,
+        About(Group.METRICS, "NAME:VALUE", "add this tag to everything sent to DogStatsD; repeatable"),
+    ] = ()
+
+    tokens: tuple[Token, ...] = ()
+    """The tokens in `http_token_file`."""
+
+    @model_validator(mode="after")
+    def _check(self) -> Self:
+        problems = list(self._conflicts())
+        if problems:
+            raise ValueError("\n".join(problems))
+        return self
+
+    def _conflicts(self) -> Iterator[str]:
+        """Yield a problem for each set of settings that don't work together."""
+        if self.advertise_addr.unspecified:
+            yield (
+                f"advertise-addr {self.advertise_addr}: other nodes can't reach that: "
+                "add --advertise-addr with an address of this machine"
+            )
+        open_http = self.server and not self.http_addr.loopback
+        known = self.http_token_file or self.http_client_ca_file or self.demands_sign_in
+        if open_http and not (known or self.allow_unauthenticated):
+            yield (
+                f"http-addr {self.http_addr} is open to other machines: add --http-token-file FILE to require tokens, "
+                "or --allow-unauthenticated to accept everyone"
+            )
+        if (self.http_cert_file is None) != (self.http_key_file is None):
+            yield "http-cert-file and http-key-file: set both or neither"
+        if self.http_client_ca_file is not None and self.http_cert_file is None:
+            yield "http-client-ca-file: add http-cert-file and http-key-file, or remove it"
+        yield from self.sign_in_conflicts()
+        if not (self.bind_addr.loopback or self.encrypt or self.allow_unencrypted):
+            yield (
+                f"bind-addr {self.bind_addr} (gossip and RPC) is open to other machines: "
+                "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone"
+            )
+        if self.backend is not Backend.EMBEDDED:
+            if self.history.startswith("sqlite:"):
+                yield f"history {self.history}: other servers can't read that file: remove it, or name a database"
+            if not self.backend_machine:
+                yield f"backend {self.backend}: add --backend-machine for each of its servers, usually HOST:PORT"
+            if self.backend_username and not self.backend_password:
+                yield f"backend-username {self.backend_username}: add backend-password"
+            if self.backend_sentinel_username and not self.backend_sentinel_password:
+                yield f"backend-sentinel-username {self.backend_sentinel_username}: add backend-sentinel-password"
+        if self.history_password and self.history_password_file:
+            yield "history-password and history-password-file: set only one of them"
+        separate = self.history_password or self.history_password_file
+        if separate and self.history_server and urlsplit(self.history).password:
+            yield "history: its URL has a password, too: remove it, or history-password and history-password-file"
+        if (self.backend_cert_file is None) != (self.backend_key_file is None):
+            yield "backend-cert-file and backend-key-file: set both or neither"
+        if len({self.rpc_cert_file is None, self.rpc_key_file is None, self.rpc_ca_file is None}) > 1:
+            yield "rpc-cert-file, rpc-key-file and rpc-ca-file: set all three or none"
+        if self.rpc_tls_optional and self.rpc_cert_file is None:
+            yield "rpc-tls-optional: add rpc-cert-file, rpc-key-file and rpc-ca-file, or remove it"
+        if (self.standby_token or self.standby_after) and not self.standby_of:
+            yield "standby-token and standby-after: add standby-of, or remove them"
+        if 0 < self.standby_after < MIN_STANDBY_AFTER:
+            yield f"standby-after {format_duration(self.standby_after)} is too short: it must be at least 10s"
+        if self.dog_statsd_tags and self.dog_statsd_addr is None:
+            yield "dog-statsd-tags: add dog-statsd-addr, or remove them"
+
+    @property
+    def demands_sign_in(self) -> bool:
+        """Whether HTTP requests need a token or a person who has signed in."""
+        return bool(self.tokens) or self.knows_people
+
+    @property
+    def http_host(self) -> str:
+        """The host on which the API listens. If that is `bind-addr`'s, it has the same meaning."""
+        return self.bind_host if self.http_addr.host == self.bind_addr.host else self.http_addr.host
+
+    @property
+    def http_port(self) -> int:
+        return self.http_addr.port
+
+    @property
+    def http_scheme(self) -> str:
+        return "http" if self.http_cert_file is None else "https"
+
+    @property
+    def bind_host(self) -> str:
+        """The host on which gossip and RPC listen. All interfaces include IPv6 if the others reach this node by it."""
+        return EVERYWHERE if self.bind_addr.host == ALL_IPV4 and ":" in self.advertise_host else self.bind_addr.host
+
+    @property
+    def bind_port(self) -> int:
+        return self.bind_addr.port
+
+    @property
+    def advertise_host(self) -> str:
+        """The host at which other nodes reach gossip and RPC."""
+        return self.advertise_addr.host
+
+    @property
+    def advertise_port(self) -> int:
+        return self.advertise_addr.port
+
+    @property
+    def advertise_rpc_addr(self) -> str:
+        return join_host_port(self.advertise_host, self.advertise_rpc_port)
+
+    @property
+    def lookups(self) -> list[Lookup]:
+        """The entries of `retry-join` that ask a provider."""
+        return [entry for entry in self.retry_join if isinstance(entry, Lookup)]
+
+    @property
+    def history_file(self) -> Path | None:
+        """The file of a SQLite history."""
+        scheme, _, path = self.history.partition(":")
+        return Path(path) if scheme == "sqlite" else None
+
+    @property
+    def history_server(self) -> str | None:
+        """The extra to install for the database that holds the history."""
+        return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
+
+
+def _kind(field: FieldInfo, about: About) -> ValueKind:
+    if about.kind is not None:
+        return about.kind
+    if field.annotation is bool:
+        return ValueKind.SWITCH
+    kinds: dict[object, ValueKind] = {tuple: ValueKind.LIST, dict: ValueKind.TAGS}
+    return kinds.get(get_origin(field.annotation), ValueKind.ONE)
+
+
+def _default_text(field: FieldInfo, about: About) -> str:
+    """Return a field's default as users write it."""
+    default = field.default
+    if about.default:
+        return about.default
+    if default is False:
+        return "false"
+    if default is None or isinstance(default, (tuple, dict)):
+        return "none"
+    return format_duration(default) if about.placeholder == "DURATION" else str(default)
+
+
+def _keys() -> dict[str, Key]:
+    keys: dict[str, Key] = {}
+    for field_name, field in Settings.model_fields.items():
+        for about in field.metadata:
+            if isinstance(about, About):
+                name = field_name.replace("_", "-")
+                keys[name] = Key(name, about.flag or name, _kind(field, about), about, _default_text(field, about))
+    return keys
+
+
+KEYS: dict[str, Key] = _keys()
+"""Every key by its name in a file, in the order of the settings."""
+
+
+def changes(old: Settings, new: Settings) -> tuple[frozenset[str], frozenset[str]]:
+    """Return the keys whose values differ: those that a running node applies at once, and those that need a restart."""
+    differing = {name for name in KEYS if getattr(old, name.replace("-", "_")) != getattr(new, name.replace("-", "_"))}
+    if old.tokens != new.tokens:
+        differing.add("http-token-file")
+    reloadable = frozenset(name for name in differing if KEYS[name].about.reloadable)
+    return reloadable, frozenset(differing) - reloadable
+
+
+def reloaded(old: Settings, new: Settings) -> Settings:
+    """Return the old settings with the new values of those that a running node can change."""
+    names = ["tokens", *(name.replace("-", "_") for name, key in KEYS.items() if key.about.reloadable)]
+    return old.model_copy(update={name: getattr(new, name) for name in names})

@@ -1,0 +1,457 @@
+"""Parse the texts of settings into typed values. Each ValueError says what was written and what is allowed.
+
+A source yields a text, a list of texts, or for tags a list of `name=value`. Values that are already typed pass through.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import re
+from enum import Enum, StrEnum
+from functools import partial
+from ipaddress import IPv4Network, IPv6Network, ip_network
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, BeforeValidator
+
+from dkronpy.cluster.config.addresses import Address, parse_address
+from dkronpy.cluster.config.go_template import parse
+from dkronpy.cluster.config.keys import suggestion
+from dkronpy.cluster.discovery.lines import is_line, parse_line
+from dkronpy.core.model.retention import MOST_RUNS as MAX_COUNT
+from dkronpy.core.options.executors import BUILT_IN
+from dkronpy.core.options.processors import syslog_address
+from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.values.units import format_duration, format_size, parse_duration, parse_size
+from dkronpy.plugins.found import EXECUTORS, offered
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+_WHOLE = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")
+"""A whole number. Spreadsheets and some programs write 3.0, but many people mean a thousand by 1.000."""
+_NAME = re.compile(r"[A-Za-z0-9._-]{1,128}")
+_KEYSPACE = re.compile(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*")
+_ORIGIN = re.compile(r"https?://[a-z0-9.-]+(:[0-9]{1,5})?|https?://\[[0-9a-f:]+\](:[0-9]{1,5})?")
+_WEB_ADDRESS = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(/[A-Za-z0-9._~/%-]*)?")
+_QUANTILE = re.compile(r"0?\.[0-9]{1,17}|0|1(\.0+)?")
+_HEADER = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+_STATSD_TAG = re.compile(r"[^\s|#,]+")
+_KEY_SIZES = (16, 24, 32)
+_KEY_FORM = "it must be base64 of 16, 24 or 32 bytes; dkron keygen makes one"
+SYSLOG = "syslog"
+"""As `activity-log`: the syslog daemon of this machine."""
+HISTORY_EXTRAS = {
+    "postgresql": "postgresql",
+    "postgres": "postgresql",
+    "mysql": "mysql",
+    "mariadb": "mysql",
+    "mongodb": "mongodb",
+    "mongodb+srv": "mongodb",
+}
+"""The schemes of databases that can hold the history, with the extra to install for each."""
+
+
+def _switch(value: Any) -> Any:
+    on = as_switch(value)
+    if isinstance(on, str):
+        raise ValueError(f'"{value}" must be true or false')
+    return on
+
+
+switch = BeforeValidator(_switch)
+
+
+def whole(least: int, most: int) -> BeforeValidator:
+    """Parse a whole number within bounds."""
+
+    def parse(value: Any) -> Any:
+        text = str(value)
+        match = _WHOLE.fullmatch(text)
+        if match is None or not least <= int(match[1]) <= most:
+            raise ValueError(f'"{text}" must be a whole number from {least} to {most}')
+        return int(match[1])
+
+    return BeforeValidator(parse)
+
+
+def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = "") -> BeforeValidator:
+    """Parse how much the history keeps, or `none` for no limit. Rejects 0: it would keep nothing, but users may expect
+    it to mean no limit. If there is a usual `unit`, also rejects a number without one: 90 seconds is not 90 days."""
+
+    def checked(value: Any) -> Any:
+        if value is None or str(value).lower() in ("", "none"):
+            return no_limit
+        if unit and isinstance(value, str) and re.fullmatch(r"[0-9.]*[1-9][0-9.]*", value):
+            raise ValueError(f'"{value}" has no unit: write {value}{unit} if you mean that')
+        if value in ("-1", "unlimited"):
+            raise ValueError(f'"{value}": write none for no limit')
+        amount = parse(value) if isinstance(value, str) and value != "0" else int(value)
+        if amount == 0:
+            raise ValueError(f'"{value}" would keep nothing: write none for no limit')
+        return amount
+
+    return BeforeValidator(checked)
+
+
+age = limit(partial(parse_duration, years=True), unit="d")
+"""Parse how long the history keeps something."""
+
+
+def parse_count(text: str) -> int:
+    """Return a number of executions. Raises ValueError."""
+    match = _WHOLE.fullmatch(text)
+    if match is None or int(match[1]) > MAX_COUNT:
+        raise ValueError(f'"{text}" must be a whole number from 1 to {MAX_COUNT}, or none')
+    return int(match[1])
+
+
+def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> BeforeValidator:
+    """Parse one of an enum's values or an alias, ignoring case."""
+    names = {member.value: member for member in members} | {
+        alias: members(name) for alias, name in (aliases or {}).items()
+    }
+
+    def parse(value: Any) -> Any:
+        if isinstance(value, Enum) or not isinstance(value, str):
+            return value
+        if value.lower() not in names:
+            allowed = ", ".join(member.value for member in members)
+            raise ValueError(f'"{value}" must be one of {allowed}{suggestion(value, names)}')
+        return names[value.lower()]
+
+    return BeforeValidator(parse)
+
+
+def duration(least: int = 0) -> BeforeValidator:
+    """Parse a duration of at least `least` ns; a number is taken as ns."""
+
+    def parse(value: Any) -> Any:
+        ns = parse_duration(value, years=True) if isinstance(value, str) else value
+        if isinstance(ns, int) and ns < least:
+            raise ValueError(f'"{value}" is too short: it must be at least {format_duration(least)}')
+        return ns
+
+    return BeforeValidator(parse)
+
+
+def size(least: int) -> BeforeValidator:
+    """Parse a size of at least `least` bytes."""
+
+    def parse(value: Any) -> Any:
+        amount = parse_size(value) if isinstance(value, str) else value
+        if amount < least:
+            raise ValueError(f'"{value}" is too small: write at least {format_size(least)}')
+        return amount
+
+    return BeforeValidator(parse)
+
+
+def address(default_port: int) -> BeforeValidator:
+    """Parse an address to listen on."""
+    return BeforeValidator(lambda value: parse_address(value, default_port) if isinstance(value, str) else value)
+
+
+def optional_address(default_port: int) -> BeforeValidator:
+    """Parse an address to listen on; an empty text means none."""
+    return BeforeValidator(
+        lambda value: None if value == "" else parse_address(value, default_port) if isinstance(value, str) else value
+    )
+
+
+def peer(value: str, default_port: int) -> Address:
+    """Return the address of another node. Raises ValueError if no node can be reached there."""
+    if is_line(value):  # it may hold a secret
+        raise ValueError("only retry-join can ask a provider: use that, or write HOST or HOST:PORT")
+    address = parse_address(value, default_port)
+    if address.unspecified or not address.port:
+        raise ValueError(f'"{value}" names no node: write HOST or HOST:PORT')
+    return address
+
+
+def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
+    """Parse the addresses of other nodes, and with `providers` also the lines that ask for them."""
+
+    def parse(item: Any) -> Any:
+        if not isinstance(item, str):
+            return item
+        return parse_line(item) if providers and is_line(item) else peer(item, default_port)
+
+    return BeforeValidator(lambda value: tuple(map(parse, value)))
+
+
+def optional_peer(default_port: int) -> BeforeValidator:
+    """Parse the address of another program; an empty text means none."""
+    return BeforeValidator(
+        lambda value: None if value == "" else peer(value, default_port) if isinstance(value, str) else value
+    )
+
+
+def parse_quantile(text: str) -> float:
+    """Return a quantile. Raises ValueError."""
+    if not _QUANTILE.fullmatch(text.strip()):
+        raise ValueError(f'"{text.strip()}" must be a number from 0 to 1, as in 0.99')
+    return float(text)
+
+
+quantiles = BeforeValidator(
+    lambda value: tuple(sorted({parse_quantile(part) if isinstance(part, str) else float(part) for part in value}))
+)
+"""Parse quantiles; sorts them and drops duplicates."""
+
+
+def _header(text: str) -> tuple[str, str]:
+    """Return the name and the value. Raises ValueError, which shows neither, because the value may be a secret."""
+    header, colon, value = text.partition(":")
+    if not colon or not _HEADER.fullmatch(header.strip()):
+        raise ValueError("each header must be NAME:VALUE, such as Content-Type:application/json")
+    return header.strip(), value.strip()
+
+
+headers = BeforeValidator(lambda value: tuple(_header(item) if isinstance(item, str) else item for item in value))
+
+
+def _template(value: str) -> str:
+    parse(value)
+    return value
+
+
+template = AfterValidator(_template)
+"""Check a template of a report."""
+
+
+def _statsd_tags(value: Any) -> Any:
+    for tag in value:
+        if not _STATSD_TAG.fullmatch(str(tag)):
+            raise ValueError(f'"{tag}" must be a name or NAME:VALUE, such as role:web, without blanks, | or #')
+    return tuple(map(str, value))
+
+
+statsd_tags = BeforeValidator(_statsd_tags)
+
+
+def _name(value: Any) -> Any:
+    if isinstance(value, str) and not _NAME.fullmatch(value):
+        raise ValueError(f'"{value}" must be 1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores')
+    return value
+
+
+name = BeforeValidator(_name)
+
+
+def _keyspace(value: Any) -> Any:
+    if isinstance(value, str) and not _KEYSPACE.fullmatch(value):
+        raise ValueError(
+            f'"{value}" must be parts of letters (A-Z, a-z), digits, dots, dashes or underscores, '
+            "separated by single slashes"
+        )
+    return value
+
+
+keyspace = BeforeValidator(_keyspace)
+
+
+def _path(value: Any) -> Any:
+    if not isinstance(value, str):
+        return value
+    if not value:
+        raise ValueError("the path is empty")
+    return expand(value)
+
+
+path = BeforeValidator(_path)
+optional_path = BeforeValidator(lambda value: None if value == "" else _path(value))
+
+
+def _activity_log(value: Any) -> Any:
+    if not isinstance(value, str) or value in ("", SYSLOG):
+        return value
+    return syslog_address(value) if "://" in value else str(expand(value))
+
+
+activity_log = BeforeValidator(_activity_log)
+"""Parse the path of a file, `syslog`, or the address of a syslog daemon."""
+
+
+def expand(text: str) -> Path:
+    """Return a path with `~` resolved. Raises ValueError if there is no such home directory."""
+    try:
+        return Path(text).expanduser()
+    except RuntimeError:
+        raise ValueError(f'"{text}": there is no such home directory: write the full path') from None
+
+
+def _history(value: Any) -> Any:
+    """Return the history's address with its path expanded. Raises ValueError, which shows only the scheme, because the
+    rest may hold a password."""
+    if not isinstance(value, str) or value == "store":
+        return value
+    scheme, _, rest = value.partition(":")
+    if scheme in HISTORY_EXTRAS:
+        if not urlsplit(value).path.strip("/"):
+            raise ValueError(f"the database's name is missing: write {scheme}://USER:PASSWORD@HOST/DATABASE")
+        return value
+    if scheme != "sqlite":
+        raise ValueError(
+            f'"{scheme}" is not a supported history: use sqlite:PATH, postgresql://…, mysql://…, mongodb://… or store'
+        )
+    if not rest:
+        raise ValueError(f'"{value}": the path is missing: write sqlite:PATH')
+    return f"sqlite:{expand(rest)}"
+
+
+history = BeforeValidator(_history)
+
+
+def _origins(value: Any) -> Any:
+    origins = tuple(str(item).lower().rstrip("/") for item in value)
+    for origin in origins:
+        if origin != "*" and not _ORIGIN.fullmatch(origin):
+            raise ValueError(
+                f'"{origin}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site'
+            )
+    return origins
+
+
+origins = BeforeValidator(_origins)
+
+
+def _web_address(value: Any) -> Any:
+    if value and isinstance(value, str) and not _WEB_ADDRESS.fullmatch(value):
+        raise ValueError(f'"{value}" must be an address such as https://cron.example.com or https://example.com/cron')
+    return value.rstrip("/") if isinstance(value, str) else value
+
+
+web_address = BeforeValidator(_web_address)
+"""Parse the address of a web site, which may have a path; an empty text means none."""
+
+
+web_addresses = BeforeValidator(lambda value: tuple(_web_address(item) for item in value if item))
+
+
+def _issuer(value: Any) -> Any:
+    if value and isinstance(value, str) and not _WEB_ADDRESS.fullmatch(value):
+        raise ValueError(f'"{value}" must be the provider\'s URL, such as https://login.example.com/realms/main')
+    return value
+
+
+issuer = BeforeValidator(_issuer)
+"""Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
+
+
+def _header_name(value: Any) -> Any:
+    if value and isinstance(value, str) and not _HEADER.fullmatch(value):
+        raise ValueError(f'"{value}" must be the name of a header, such as Remote-User')
+    return value
+
+
+header_name = BeforeValidator(_header_name)
+
+
+def _helo(value: Any) -> Any:
+    if value and isinstance(value, str) and not re.fullmatch(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]", value):
+        raise ValueError(f'"{value}" must be the name of a host, such as cron1.example.com')
+    return value
+
+
+helo = BeforeValidator(_helo)
+
+
+def _network(text: str) -> IPv4Network | IPv6Network:
+    try:
+        return ip_network(text, strict=False)
+    except ValueError:
+        raise ValueError(f'"{text}" must be an IP address or a network, such as 10.0.0.5 or 10.0.0.0/24') from None
+
+
+networks = BeforeValidator(lambda value: tuple(_network(item) if isinstance(item, str) else item for item in value))
+
+
+def _secret_url(value: Any) -> Any:
+    """Check a URL. The ValueError does not show it, because it may contain a token."""
+    if not isinstance(value, str) or not value:
+        return value
+    try:
+        parts = urlsplit(value)
+        valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+    except ValueError:
+        valid = False
+    if not valid or not value.isprintable() or " " in value:
+        raise ValueError("it must be a URL that begins with http:// or https://, without blanks")
+    return value
+
+
+secret_url = BeforeValidator(_secret_url)
+
+
+def parse_key(value: str) -> bytes:
+    """Return the cluster's key from its base64; an empty text gives an empty key. Raises ValueError, which never holds
+    the key."""
+    try:
+        key = base64.b64decode(value, validate=True)
+    except (binascii.Error, ValueError):
+        raise ValueError(f"the key is not base64: {_KEY_FORM}") from None
+    if key and len(key) not in _KEY_SIZES:
+        raise ValueError(f"the key has {len(key)} bytes: {_KEY_FORM}")
+    return key
+
+
+def _gossip_key(value: Any) -> Any:
+    return parse_key(value) or None if isinstance(value, str) else value
+
+
+gossip_key = BeforeValidator(_gossip_key)
+
+
+def allowed(check: Callable[[str], object]) -> BeforeValidator:
+    """Parse what a node allows; `none` stands for nothing. `check` raises ValueError for an invalid entry."""
+
+    def parse(value: Any) -> Any:
+        if value is None:
+            return None
+        entries = tuple(value)
+        if not entries:
+            raise ValueError("it allows nothing: write none if you mean that, or remove it to allow everything")
+        if entries == ("none",):
+            return ()
+        if "none" in entries:
+            raise ValueError("none stands for nothing: write it alone, or remove it")
+        for entry in entries:
+            check(entry)
+        return entries
+
+    return BeforeValidator(parse)
+
+
+def check_executor(text: str) -> None:
+    """Raise ValueError for a misspelt executor. Any other name may belong to a package, also to one that is installed
+    later."""
+    if text not in BUILT_IN and text not in offered(EXECUTORS) and (meant := suggestion(text, BUILT_IN)):
+        raise ValueError(f'there is no executor "{text}"{meant}')
+
+
+def check_user(text: str) -> None:
+    """Raise ValueError if a pattern can't fit a user."""
+    if ":" in text:
+        raise ValueError(f'"{text}" names a group: write only the user, who may have their own groups')
+
+
+def _tags(value: Any) -> Any:
+    if isinstance(value, dict):
+        return value
+    items: Iterable[str] = value
+    tags: dict[str, str] = {}
+    for item in items:
+        tag, equals, text = item.partition("=")
+        if not equals or not tag:
+            raise ValueError(f'"{item}" must be NAME=VALUE, such as role=web')
+        if tag in tags:
+            raise ValueError(f'tag "{tag}" is given twice: keep one of them')
+        tags[tag] = text
+    return tags
+
+
+tags = BeforeValidator(_tags)

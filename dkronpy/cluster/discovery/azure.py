@@ -1,0 +1,90 @@
+"""Finds network interfaces in Azure by a tag, or those of a scale set."""
+
+from __future__ import annotations
+
+import os
+from typing import Final
+
+import msgspec
+
+from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.rest import fetch
+
+API: Final = "https://management.azure.com"
+LOGIN: Final = "https://login.microsoftonline.com"
+METADATA: Final = "http://169.254.169.254/metadata"
+
+
+class _AzureToken(msgspec.Struct):
+    access_token: str
+
+
+class _IpProperties(msgspec.Struct):
+    address: str = msgspec.field(default="", name="privateIPAddress")
+
+
+class _IpConfiguration(msgspec.Struct):
+    properties: _IpProperties
+
+
+class _InterfaceProperties(msgspec.Struct, rename="camel"):
+    ip_configurations: list[_IpConfiguration] = []
+
+
+class _Interface(msgspec.Struct):
+    properties: _InterfaceProperties
+    tags: dict[str, str] | None = None
+
+
+class _Interfaces(msgspec.Struct, rename="camel"):
+    value: list[_Interface]
+    next_link: str | None = None
+
+
+async def find(lookup: Lookup) -> list[Endpoint]:
+    """Raises DiscoveryError."""
+    subscription = lookup["subscription_id"] or _variable("SUBSCRIPTION_ID")
+    if not subscription:
+        raise DiscoveryError("there is no subscription: add subscription_id, or set ARM_SUBSCRIPTION_ID")
+    if lookup["vm_scale_set"]:
+        kind = "Microsoft.Compute/virtualMachineScaleSets"
+        path = f"resourceGroups/{lookup['resource_group']}/providers/{kind}/{lookup['vm_scale_set']}/networkInterfaces"
+    else:
+        kind = "Microsoft.Network/networkInterfaces"
+        path = f"providers/{kind}"
+    token, fix = await _token(lookup), f"check the names, and that the client may read {kind}"
+    endpoints: list[Endpoint] = []
+    url = f"{API}/subscriptions/{subscription}/{path}?api-version=2015-06-15"
+    while url:
+        page = await fetch(url, _Interfaces, fix=fix, token=token)
+        for interface in page.value:
+            if lookup["vm_scale_set"] or (interface.tags or {}).get(lookup["tag_name"]) == lookup["tag_value"]:
+                hosts = (each.properties.address for each in interface.properties.ip_configurations)
+                endpoints += [Endpoint(host) for host in hosts if host]
+        url = page.next_link
+    return endpoints
+
+
+async def _token(lookup: Lookup) -> str:
+    """Sign in with a client's secret, or else as this machine. Raises DiscoveryError."""
+    tenant, client = lookup["tenant_id"] or _variable("TENANT_ID"), lookup["client_id"] or _variable("CLIENT_ID")
+    secret = lookup["secret_access_key"] or _variable("CLIENT_SECRET")
+    names = "tenant_id, client_id and secret_access_key"
+    if tenant and client and secret:
+        form = {"grant_type": "client_credentials", "client_id": client, "client_secret": secret}
+        url = f"{LOGIN}/{tenant}/oauth2/v2.0/token"
+        answer = await fetch(url, _AzureToken, fix=f"check {names}", form={**form, "scope": f"{API}/.default"})
+    else:
+        answer = await fetch(
+            f"{METADATA}/identity/oauth2/token",
+            _AzureToken,
+            fix=f"give the machine a managed identity, or add {names}",
+            query={"api-version": "2018-02-01", "resource": f"{API}/", "client_id": client},
+            headers={"Metadata": "true"},
+            direct=True,
+        )
+    return answer.access_token
+
+
+def _variable(name: str) -> str:
+    return os.environ.get(f"ARM_{name}") or os.environ.get(f"AZURE_{name}", "")

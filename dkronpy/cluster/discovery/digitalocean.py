@@ -1,0 +1,49 @@
+"""Finds droplets of DigitalOcean by a tag."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from dkronpy.cluster.discovery.providers import Endpoint, Lookup
+from dkronpy.cluster.discovery.rest import fetch
+
+API: Final = "https://api.digitalocean.com/v2"
+
+
+class _DropletAddress(msgspec.Struct):
+    ip_address: str
+    type: str
+
+
+class _DropletNetworks(msgspec.Struct):
+    v4: list[_DropletAddress] = []
+
+
+class _Droplet(msgspec.Struct):
+    region: dict[str, Any]
+    networks: _DropletNetworks
+
+
+class _DropletLinks(msgspec.Struct):
+    pages: dict[str, str] = {}
+
+
+class _Droplets(msgspec.Struct):
+    droplets: list[_Droplet]
+    links: _DropletLinks = msgspec.field(default_factory=_DropletLinks)
+
+
+async def find(lookup: Lookup) -> list[Endpoint]:
+    """Raises DiscoveryError."""
+    endpoints: list[Endpoint] = []
+    url, query = f"{API}/droplets", {"tag_name": lookup["tag_name"], "per_page": "200"}
+    while url:
+        fix = "check that api_token may read droplets"
+        page = await fetch(url, _Droplets, fix=fix, token=lookup["api_token"], query=query)
+        for droplet in page.droplets:
+            if lookup["region"] in ("", droplet.region.get("slug")):
+                endpoints += [Endpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"][:1]
+        url, query = page.links.pages.get("next"), None
+    return endpoints

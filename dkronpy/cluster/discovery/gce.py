@@ -1,0 +1,102 @@
+"""Finds instances of Google Compute Engine by a network tag."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+from pathlib import Path
+from typing import Final
+
+import aiohttp
+import msgspec
+import re2
+from gcloud.aio.auth import Token
+from gcloud.aio.auth.token import Type
+from jwt import PyJWTError
+
+from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.rest import fetch
+from dkronpy.util.net.proxies import by_proxy
+from dkronpy.util.tls.outgoing import https_context
+
+API: Final = "https://compute.googleapis.com/compute/v1"
+_SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
+
+
+class _GceTags(msgspec.Struct):
+    items: list[str] = []
+
+
+class _GceInterface(msgspec.Struct):
+    address: str = msgspec.field(default="", name="networkIP")
+
+
+class _GceInstance(msgspec.Struct, rename="camel"):
+    tags: _GceTags = msgspec.field(default_factory=_GceTags)
+    network_interfaces: list[_GceInterface] = []
+
+
+class _GceZone(msgspec.Struct):
+    instances: list[_GceInstance] = []
+
+
+class _GceInstances(msgspec.Struct, rename="camel"):
+    items: dict[str, _GceZone] = {}
+    next_page_token: str = ""
+
+
+async def find(lookup: Lookup) -> list[Endpoint]:
+    """Raises DiscoveryError."""
+    try:
+        zones = re2.compile(f"^(?:{lookup['zone_pattern'] or '.*'})$")
+    except re2.error as error:
+        raise DiscoveryError("zone_pattern is no regular expression: write one such as us-west1-.*") from error
+    token, project = await _sign_in(lookup)
+    url, fix = f"{API}/projects/{project}/aggregated/instances", "check project_name, and allow compute.instances.list"
+    endpoints: list[Endpoint] = []
+    query = {"returnPartialSuccess": "true"}
+    while True:
+        page = await fetch(url, _GceInstances, fix=fix, token=token, query=query)
+        for name, zone in page.items.items():
+            for instance in zone.instances:
+                if zones.search(name.removeprefix("zones/")) and lookup["tag_value"] in instance.tags.items:
+                    endpoints += [Endpoint(each.address) for each in instance.network_interfaces[:1] if each.address]
+        if not page.next_page_token:
+            return endpoints
+        query["pageToken"] = page.next_page_token
+
+
+async def _sign_in(lookup: Lookup) -> tuple[str, str]:
+    """Return a token and the project. Raises DiscoveryError."""
+    fix = "give the machine a service account, or check credentials_file"
+    try:
+        key = _key(lookup)
+        async with (
+            aiohttp.ClientSession() as direct,
+            aiohttp.ClientSession(
+                middlewares=(by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
+            ) as outside,
+        ):
+            account = Token(key, outside, [_SCOPE])
+            if account.token_type is Type.GCE_METADATA:
+                account = Token(None, direct, [_SCOPE])
+            token = (await account.refresh(timeout=10)).value
+            project = lookup["project_name"] or await account.get_project()
+    except (aiohttp.ClientError, OSError, PyJWTError, ValueError, KeyError) as error:
+        raise DiscoveryError(f"can't sign in to Google Cloud: {error or type(error).__name__}: {fix}") from error
+    if not project:
+        raise DiscoveryError("the credentials name no project: add project_name")
+    return token, project
+
+
+def _key(lookup: Lookup) -> io.StringIO | None:
+    """Return the file with the credentials, if one is named. The library would pass over one that it can't read, and
+    use the machine's. Raises OSError and ValueError."""
+    path = lookup["credentials_file"] or os.environ.get("GOOGLE_APPLICATION_CREDENTIALS")
+    if not path:
+        return None
+    text = Path(path).read_text()
+    if "type" not in json.loads(text):
+        raise ValueError(f"{path} has no credentials")
+    return io.StringIO(text)

@@ -1,0 +1,65 @@
+"""Finds servers of Hetzner Cloud by their labels."""
+
+from __future__ import annotations
+
+import os
+from ipaddress import IPv6Network
+from typing import Any, Final
+
+import msgspec
+
+from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+from dkronpy.cluster.discovery.rest import fetch
+
+API: Final = "https://api.hetzner.cloud/v1"
+
+
+class _Net(msgspec.Struct):
+    ip: str
+
+
+class _PublicNet(msgspec.Struct):
+    ipv4: _Net | None = None
+    ipv6: _Net | None = None
+
+
+class _CloudServer(msgspec.Struct):
+    public_net: _PublicNet
+    private_net: list[_Net]
+    location: dict[str, Any] | None = None
+    datacenter: dict[str, Any] | None = None
+    """Where older versions of the API have the location."""
+
+    @property
+    def place(self) -> str:
+        return (self.location or (self.datacenter or {}).get("location", {})).get("name", "")
+
+    def host(self, kind: str) -> str | None:
+        ipv4, ipv6 = self.public_net.ipv4, self.public_net.ipv6
+        if kind == "private_v4":
+            return next((net.ip for net in self.private_net), None)
+        if kind == "public_v4":
+            return None if ipv4 is None else ipv4.ip
+        return None if ipv6 is None else str(IPv6Network(ipv6.ip)[1])  # a server has the first address of its network
+
+
+class _CloudServers(msgspec.Struct):
+    servers: list[_CloudServer]
+    meta: dict[str, Any]
+
+
+async def find(lookup: Lookup) -> list[Endpoint]:
+    """Raises DiscoveryError."""
+    token = lookup["api_token"] or os.environ.get("HCLOUD_TOKEN")
+    if not token:
+        raise DiscoveryError("there is no token: add api_token, or set HCLOUD_TOKEN")
+    endpoints: list[Endpoint] = []
+    number: int | None = 1
+    while number:
+        query = {"label_selector": lookup["label_selector"], "status": "running", "per_page": "50", "page": str(number)}
+        fix = "check api_token and label_selector"
+        page = await fetch(f"{API}/servers", _CloudServers, fix=fix, token=token, query=query)
+        near = (server for server in page.servers if lookup["location"] in ("", server.place))
+        endpoints += [Endpoint(host) for server in near if (host := server.host(lookup["address_type"]))]
+        number = page.meta["pagination"]["next_page"]
+    return endpoints

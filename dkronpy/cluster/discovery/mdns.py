@@ -1,0 +1,76 @@
+"""Finds the instances of a service by multicast DNS, and announces a server as one."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from ipaddress import ip_address
+
+import ifaddr
+from zeroconf import DNSPointer, DNSQuestionType, Error, InterfaceChoice, IPVersion  # pyrefly: ignore[implicit-reexport]
+from zeroconf.asyncio import AsyncServiceBrowser, AsyncServiceInfo, AsyncZeroconf
+
+from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
+
+
+async def find(lookup: Lookup) -> list[Endpoint]:
+    """Raises DiscoveryError."""
+    service = _service(lookup)
+    wanted = IPVersion.V4Only if not lookup.on("v6") else IPVersion.All if lookup.on("v4") else IPVersion.V6Only
+    async with _joined(InterfaceChoice.All, IPVersion.All if _has_ipv6() else IPVersion.V4Only) as mdns:
+        # Answers by multicast: of several processes on one machine, only one would get the others.
+        async with AsyncServiceBrowser(mdns.zeroconf, service, [_overlook], question_type=DNSQuestionType.QM):
+            await asyncio.sleep(lookup.listening)
+        names = {each.alias for each in mdns.zeroconf.cache.entries_with_name(service) if isinstance(each, DNSPointer)}
+        instances = await asyncio.gather(
+            *(mdns.async_get_service_info(service, name, 1000, DNSQuestionType.QM) for name in names)
+        )
+    return [
+        Endpoint(host, instance.port or 0)
+        for instance in instances
+        if instance is not None
+        for host in instance.parsed_scoped_addresses(wanted)
+    ]
+
+
+async def announce(lookup: Lookup, name: str, endpoint: Endpoint) -> None:
+    """Answer for a node until cancelled. Raises DiscoveryError."""
+    address = ip_address(endpoint.host)
+    # A node's name may be too long for a label, or have dots. The host's own name belongs to its mDNS daemon.
+    label = f"{name.replace('.', '-')[:20]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+    # No other machine must hear of an address that only works on this one.
+    interfaces = ["127.0.0.1"] if address.is_loopback else InterfaceChoice.All
+    version = IPVersion.V4Only if address.is_loopback or address.version == 4 else IPVersion.V6Only
+    async with _joined(interfaces, version) as mdns:
+        service = _service(lookup)
+        instance = AsyncServiceInfo(
+            service, f"{label}.{service}", endpoint.port, addresses=[address.packed], server=f"{label}.local."
+        )
+        await (await mdns.async_register_service(instance, cooperating_responders=True, strict=False))
+        await asyncio.Event().wait()
+
+
+def _overlook(**_: object) -> None:
+    """The browser only reports services whose names begin with an underscore, but its cache has all."""
+
+
+def _service(lookup: Lookup) -> str:
+    return f"{lookup['service'].strip('.')}.local."
+
+
+def _has_ipv6() -> bool:
+    return any(ip.is_IPv6 for adapter in ifaddr.get_adapters() for ip in adapter.ips)
+
+
+@asynccontextmanager
+async def _joined(interfaces: InterfaceChoice | list[str], version: IPVersion) -> AsyncGenerator[AsyncZeroconf]:
+    """Listen on the port of mDNS. Raises DiscoveryError."""
+    try:
+        async with AsyncZeroconf(interfaces, ip_version=version) as mdns:
+            yield mdns
+    except Error as error:
+        raise DiscoveryError(f"{error or type(error).__name__}: write a service such as _dkron._tcp") from error
+    except (OSError, RuntimeError) as error:  # RuntimeError: no interface has an address
+        raise DiscoveryError(f"{error}: check the network, and that UDP port 5353 can be shared") from error

@@ -1,0 +1,122 @@
+"""The providers and their options, which have the names and defaults of go-discover."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.values.units import SECOND, parse_duration
+
+_PATIENCE: Final = 20.0
+"""Seconds that a provider has for its answer."""
+SECRETS: Final = frozenset({"access_key_id", "secret_access_key", "session_token", "api_token"})
+"""The options whose values are never shown."""
+
+
+class DiscoveryError(Exception):
+    """A provider names no nodes. The message says how to fix it."""
+
+
+class Endpoint(NamedTuple):
+    """Where a node's gossip listens. Port 0: the provider doesn't know it."""
+
+    host: str
+    port: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.host} (port {self.port})" if self.port else self.host
+
+
+@dataclass(frozen=True, slots=True)
+class ProviderOptions:
+    """What a line may say to a provider."""
+
+    required: tuple[str, ...] = ()
+    optional: tuple[str, ...] = ()
+    defaults: Mapping[str, str] = field(default_factory=dict[str, str])
+    choices: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
+    """The first value is the default, and also stands in for an unknown one."""
+    extra: str = ""
+    """The extra of the package that installs its library."""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return (*self.required, *self.optional, *self.defaults, *self.choices)
+
+
+_ADDRESS_TYPES: Final = ("private_v4", "public_v4", "public_v6")
+PROVIDERS: Final = {
+    "aws": ProviderOptions(
+        required=("tag_key", "tag_value"),
+        optional=(
+            *("region", "endpoint", "ecs_cluster", "ecs_family"),
+            *("access_key_id", "secret_access_key", "session_token"),
+        ),
+        choices={"addr_type": _ADDRESS_TYPES, "service": ("ec2", "ecs")},
+        extra="aws",
+    ),
+    "azure": ProviderOptions(
+        optional=(
+            *("tag_name", "tag_value", "resource_group", "vm_scale_set"),
+            *("subscription_id", "tenant_id", "client_id", "secret_access_key"),
+        )
+    ),
+    "digitalocean": ProviderOptions(required=("api_token",), optional=("tag_name", "region")),
+    "gce": ProviderOptions(
+        required=("tag_value",), optional=("project_name", "zone_pattern", "credentials_file"), extra="gce"
+    ),
+    "hetzner": ProviderOptions(
+        optional=("api_token", "label_selector", "location"), choices={"address_type": _ADDRESS_TYPES}
+    ),
+    "k8s": ProviderOptions(
+        optional=("kubeconfig", "label_selector", "field_selector"),
+        defaults={"namespace": "default", "host_network": "false"},
+    ),
+    "mdns": ProviderOptions(
+        required=("service",), defaults={"domain": "local", "timeout": "5s", "v4": "true", "v6": "true"}, extra="mdns"
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Lookup:
+    """A question to a provider. Its text has no secrets."""
+
+    provider: str
+    options: dict[str, str] = field(repr=False)
+    warnings: tuple[str, ...] = ()
+    """What has no effect in its line."""
+
+    def __getitem__(self, name: str) -> str:
+        """Return an option's value, its default, or an empty text."""
+        known, value = PROVIDERS[self.provider], self.options.get(name, "")
+        if choices := known.choices.get(name):
+            return value if value in choices else choices[0]
+        return value or known.defaults.get(name, "")
+
+    def __str__(self) -> str:
+        shown = (f"{name}={value}" for name, value in self.options.items() if name not in SECRETS)
+        return " ".join((f"provider={self.provider}", *shown))
+
+    def on(self, name: str) -> bool:
+        """Whether a switch is on."""
+        return as_switch(self[name]) is True
+
+    @property
+    def listening(self) -> float:
+        """Seconds during which it collects answers."""
+        return parse_duration(self["timeout"] or "0") / SECOND
+
+    @property
+    def time_limit(self) -> float:
+        """Seconds after which it has failed."""
+        return self.listening + _PATIENCE
+
+    def without_secrets(self, text: str) -> str:
+        """Return a message of the provider, which may repeat what it was sent."""
+        secrets = [value for name, value in self.options.items() if name in SECRETS and value]
+        for secret in sorted(secrets, key=len, reverse=True):
+            text = text.replace(secret, "…")
+        return text

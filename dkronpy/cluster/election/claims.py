@@ -1,0 +1,223 @@
+"""Claiming the lead, also of a store that was restored."""
+
+from __future__ import annotations
+
+import logging
+import math
+import random
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from dkronpy.core.model.records import LEASE, Epoch
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import EMPTY, Mirror, Versioned
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
+
+log = logging.getLogger(__name__)
+
+# ---- Claiming the lead: the rules for when a server may, and the commit that raises the epoch.
+#
+# A server that Raft has elected claims once per election. Whatever Raft says, any server may claim once it has seen
+# neither a renewal of the lease nor another claim for a whole lease. This covers two servers of which one is dead, and
+# an elected server that can't reach the store.
+#
+# Only a server that was in touch with the leader until just now can tell from its silence that it is gone. One that has
+# just started or returned may not have reached it yet. Its election only counts once renewals have stopped, too.
+#
+# The times below hold while renewals arrive every second. A slow store stretches them, by `Claims.stretch`: it is as
+# slow for the next leader, and a change of leaders only adds to its load.
+
+RENEWAL: Final = 1.0
+"""Seconds between renewals."""
+FRESH: Final = 3.0
+"""Seconds after it asked for a renewal for which a leader lets runs start, well before its lease expires."""
+LONGEST_FRESH: Final = 6.0
+"""The same on a slow store. With a start lease added, it must stay below the shortest `lost-after`."""
+SPREAD: Final = 1.0
+"""Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
+STEP_DOWN: Final = LEASE + SPREAD
+"""Seconds after which a leader steps down whose renewals get no answer."""
+_IN_TOUCH: Final = 1.0
+"""Seconds for which a server must have heard the leader before a silence means something."""
+_OUT_OF_TOUCH: Final = 2.0
+"""Seconds without the leader after which a server counts as having been away itself."""
+_JITTER: Final = 0.25
+"""Seconds by which a renewal may be late on a quick store."""
+_MOST_STRETCH: Final = 3.0
+
+
+class Claims:
+    """One server's rules for claiming. Times are in seconds of a monotonic clock."""
+
+    def __init__(self, now: float, rng: random.Random) -> None:
+        self._rng = rng
+        self._claimed: int | None = None
+        self._patience = 0.0
+        self._seen = 0.0
+        self._watched = 0.0
+        """When the watch last showed a change of the lease or the epoch. `_seen` also counts direct reads."""
+        self._waiting_since = 0.0
+        self._renewal: tuple[int, float] | None = None
+        """The epoch and the time of the newest renewal."""
+        self._gaps = deque([RENEWAL], maxlen=3)
+        """Seconds between the newest renewals."""
+        self._first_heard = self._last_heard = -math.inf
+        """When this server got in touch with a leader, and when it last was."""
+        self.saw(now)
+
+    @property
+    def stretch(self) -> float:
+        """How many times longer than on a quick store the lease lasts now."""
+        return min(max((max(self._gaps) - _JITTER) / RENEWAL, 1.0), _MOST_STRETCH)
+
+    @property
+    def watch_is_behind(self) -> bool:
+        """Whether a read has found a renewal since the watch last showed one."""
+        return self._seen > self._watched
+
+    def renewed(self, now: float, epoch: int) -> None:
+        """Note that the leader of `epoch` has renewed its lease."""
+        if self._renewal is not None and self._renewal[0] == epoch:
+            self._gaps.append(now - self._renewal[1])
+        self._renewal = epoch, now
+        self.saw(now)
+
+    def saw(self, now: float) -> None:
+        """Note that the watch has shown a change of the lease or the epoch."""
+        self._watched = now
+        self.found_renewed(now)
+
+    def found_renewed(self, now: float) -> None:
+        """Note that the lease has changed in the store, whether or not the watch has shown that."""
+        self._seen = now
+        self.wait(now)
+
+    def wait(self, now: float) -> None:
+        """Let a whole lease pass from now on before the lease counts as expired."""
+        self._waiting_since = now
+        self._patience = LEASE * self.stretch + self._rng.random() * SPREAD
+
+    def fresh(self, now: float) -> bool:
+        """Whether the lease has changed in the last `FRESH` seconds, stretched."""
+        return now - self._seen <= FRESH * self.stretch
+
+    def follows(self, now: float) -> bool:
+        """Whether the watch has shown a leader within the last lease. A server whose watch is stuck may know from reads
+        that there is a leader, but sees nothing of its work."""
+        return now - self._watched <= LEASE * self.stretch
+
+    def heard(self, now: float) -> None:
+        """Note that this server hears the leader in the election, and sees its renewals."""
+        if now - self._last_heard > _OUT_OF_TOUCH:
+            self._first_heard = now
+        self._last_heard = now
+
+    def unled(self, now: float) -> None:
+        """Note that the cluster has never had a leader. This server is in touch with the first one from its claim
+        on."""
+        self._first_heard, self._last_heard = -math.inf, now
+
+    def was_in_touch(self, now: float) -> bool:
+        """Whether this server has heard the leader for a while, and until lately."""
+        return now - self._last_heard <= _OUT_OF_TOUCH and self._last_heard - self._first_heard >= _IN_TOUCH
+
+    def released(self) -> None:
+        """Note that the leader has given up the lead. The first server to see it may claim, the others a little
+        later."""
+        self._seen = self._watched = self._waiting_since = -math.inf
+        self._patience = 0.0
+
+    def due(self, now: float, election: int | None) -> bool:
+        """Whether to claim now. `election` is the number of the election that this server has won, or None."""
+        return self.permits(election) or now - self._waiting_since > self._patience
+
+    def permits(self, election: int | None) -> bool:
+        """Whether the election permits a claim. If not, only an expired lease does."""
+        return election is not None and election != self._claimed
+
+    def claimed(self, now: float, election: int | None) -> None:
+        """Note that this server is about to claim."""
+        self._claimed = election
+        self.wait(now)
+
+    def permit_again(self) -> None:
+        """Let the same election permit another claim: the last one failed or its outcome is unknown, or another leader
+        is gone. Servers that were not elected wait for another lease, so that not all claim at once when the store
+        returns."""
+        self._claimed = None
+
+
+class Deposed(Exception):
+    """Another server has claimed the lead, or this server can't keep it."""
+
+
+class Outdated(Deposed):
+    """A node has `seen` a higher epoch than this leader's. Another server leads, or the store was restored to an older
+    state."""
+
+    def __init__(self, node: str, seen: int) -> None:
+        super().__init__(f"{node} has seen epoch {seen}")
+        self.seen = seen
+
+
+class Emptied(StoreError):
+    """The store has lost its epoch."""
+
+
+async def claim(
+    store: Store, keys: Keys, node: str, now: Callable[[], int], guards: Sequence[Guard] = (), *, seen: int = 0
+) -> Versioned[Epoch]:
+    """Raise the epoch above all that were `seen`, if the guards hold. Return it with its revision, which guards every
+    write of this leader.
+
+    Raises Conflict if another server claims at the same time, and the store's other errors. After OutcomeUnknown, a new
+    claim does no harm: it raises the epoch once more."""
+    entry = await store.get(keys.epoch())
+    if entry is None and seen:
+        raise Emptied(EMPTY)
+    before = 0 if entry is None else keys.epoch.decode(entry.value).epoch
+    epoch = Epoch(max(before, seen) + 1, node, now())
+    if all(guard.key != keys.epoch() for guard in guards):  # the caller may insist on the epoch that it has seen
+        guards = [Guard(keys.epoch(), 0 if entry is None else entry.revision), *guards]
+    return Versioned(epoch, await store.commit(guards, [Put(keys.epoch(), encode(epoch))]))
+
+
+async def outbid(
+    store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], int]
+) -> Versioned[Epoch]:
+    """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
+    epoch = Epoch(max(stored.value.epoch, seen) + 1, stored.value.node, now())
+    return Versioned(
+        epoch, await store.commit([Guard(keys.epoch(), stored.revision)], [Put(keys.epoch(), encode(epoch))])
+    )
+
+
+# ---- After the store was restored to an older state: writing back the current runs that it lacks.
+#
+# Servers that kept running still have them in memory. So runs that have ended don't run again, and the leader keeps
+# track of those in flight.
+
+
+async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
+    """Write what this server's mirror remembers, if the store still lacks it. Return when the mirror shows it. Raises
+    the store's errors; Conflict if another server leads."""
+    rollback, cursor = mirror.rollback, mirror.cursor
+    if rollback is None:
+        return
+    if (0 if cursor is None else cursor.value.commit) == rollback.stored:
+        operations: list[Operation] = [Delete(key) for key in rollback.finished]
+        operations += [
+            Put(key, encode(record)) for key, record in rollback.current.items() if keys.split(key)[1] in mirror.jobs
+        ]
+        guards = [Guard(keys.epoch(), epoch.revision)]
+        for batch in batches(operations):
+            await store.commit(guards, batch)
+        # The cursor comes last. If this ends halfway, the next leader writes everything again.
+        await mirror.reached(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
+        log.warning(
+            "the store was restored to an older state: %d current runs were written back, %d finished ones removed",
+            len(operations) - len(rollback.finished),
+            len(rollback.finished),
+        )
+    mirror.rollback = None

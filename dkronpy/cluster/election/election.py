@@ -1,0 +1,245 @@
+"""A server's part in the elections."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Collection, Sequence
+from typing import Any, Final
+
+from aiohttp import ClientError, web
+
+from dkronpy.cluster.election.raft import BadMessage, Raft
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, answer, converse, greet
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.core.model.nodes.member import Member, Peer, PeerState
+from dkronpy.util.tasks import needed
+
+log = logging.getLogger(__name__)
+
+# ---- When the servers may elect a leader: at a cluster's first start, they wait for all that are expected.
+
+PATIENCE: Final = 5.0
+"""Seconds to wait for the others if the store shows that the cluster has had a leader before."""
+FIRST_WARNING: Final = 2.0
+"""Seconds until a server warns that others are missing."""
+REPEAT_WARNING: Final = 600.0
+"""Seconds until it warns again."""
+
+
+class Bootstrap:
+    """Waits for `expect` servers. Times are in seconds of a monotonic clock."""
+
+    def __init__(self, expect: int, now: float) -> None:
+        self._expect = expect
+        self._patient_until = now + PATIENCE
+        self._warn_at = now + FIRST_WARNING
+        self.complete = expect <= 1
+        """Whether all expected servers have been seen at the same time."""
+        self.done = self.complete
+        """Whether this server has stopped waiting."""
+        self.fault: str | None = None
+        """How many servers this one waits for and which it sees, as a message for people."""
+
+    def update(self, servers: Collection[str], now: float, *, led: bool) -> None:
+        """Handle the names of the known servers, this one included. `led` says whether the cluster has had a leader."""
+        self.complete = self.complete or len(servers) >= self._expect
+        self.done = self.done or self.complete or (led and now >= self._patient_until)
+        seen = f"{len(servers)}: {', '.join(sorted(servers))}"
+        self.fault = None if self.done else f"waits for {self._expect} servers, sees {seen}"
+
+    def warning(self, now: float) -> str | None:
+        """Return what to log now, if anything."""
+        if self.fault is None or now < self._warn_at:
+            return None
+        self._warn_at = now + REPEAT_WARNING
+        return self.fault
+
+
+# ---- The connections between servers for elections. Each server opens one to every other and sends its messages over
+# it.
+
+PATH = "/lanes/election"
+KIND = "election"
+MAX_FRAME = 1 << 16
+HEARTBEAT = 4.0
+"""Seconds between pings. A connection is closed if a ping is not answered within half of that. A machine may freeze for
+a short time without causing an election, so this is longer. The election notices a silent leader much earlier."""
+RETRY = 0.2
+"""Seconds between attempts to reach a server."""
+CONNECTING = 3.0
+"""The longest time (seconds) for one attempt. TCP alone retries less and less often, and would notice late that a
+server is back."""
+
+Message = dict[str, Any]
+
+
+class ElectionConnections:
+    """This server's connections to the others. `changed` is called with a peer's name, and whether messages reach
+    it."""
+
+    def __init__(self, dialer: Dialer, name: str, keys: Keys, changed: Callable[[str, bool], None]) -> None:
+        self._dialer = dialer
+        self._name = name
+        self._keys = keys
+        self._changed = changed
+        self._channels: dict[str, Channel[Message]] = {}
+        self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
+        """By peer and address."""
+
+    def send(self, peer: str, message: Message) -> None:
+        """Send a message to a peer. It is lost if there is no connection."""
+        channel = self._channels.get(peer)
+        if channel is not None:
+            channel.send(message)
+
+    def connected(self) -> list[str]:
+        """Return the peers that messages reach."""
+        return list(self._channels)
+
+    def keep(self, group: asyncio.TaskGroup, addresses: dict[str, str]) -> None:
+        """Stay connected to exactly these peers, given by name and `host:port`."""
+        for gone in self._tasks.keys() - addresses.items():
+            self._tasks.pop(gone).cancel()
+        for peer, address in addresses.items() - self._tasks.keys():
+            connection = self._keep(peer, address)
+            self._tasks[peer, address] = needed(group, connection, f"the election connection to {peer}")
+
+    async def _keep(self, peer: str, address: str) -> None:
+        while True:
+            try:
+                async with (
+                    asyncio.timeout(CONNECTING) as connecting,
+                    self._dialer.connect(address, PATH, longest=MAX_FRAME, heartbeat=HEARTBEAT) as socket,
+                ):
+                    channel: Channel[Message] = await greet(socket, KIND, self._name, self._keys, Message)
+                    if channel.peer != peer:
+                        raise ChannelError(f"{address} is {channel.peer}, not {peer}")
+                    connecting.reschedule(None)
+                    await self._use(peer, channel)
+            except (ChannelError, ClientError, OSError) as error:
+                log.debug("no election connection: %s", error, extra={"peer": peer})
+            await asyncio.sleep(RETRY)
+
+    async def _use(self, peer: str, channel: Channel[Message]) -> None:
+        self._channels[peer] = channel
+        self._changed(peer, True)
+        try:
+            await converse(channel, _reject)
+        finally:
+            if self._channels.get(peer) is channel:  # the peer may have a connection at another address by now
+                del self._channels[peer]
+                self._changed(peer, False)
+
+
+def _reject(_: Message) -> None:
+    raise ChannelError("messages go only one way over an election connection")
+
+
+def handler(name: str, keys: Keys, receive: Callable[[str, Message], None]) -> Handler:
+    """Return the handler of `PATH`. It passes on what peers send."""
+
+    async def serve(socket: web.WebSocketResponse) -> None:
+        try:
+            channel: Channel[Message] = await answer(socket, KIND, name, keys, Message)
+            await converse(channel, lambda message: receive(channel.peer, message))
+        except ChannelError as error:
+            log.debug("an election connection has ended: %s", error)
+
+    return websocket_handler(serve, max_msg_size=MAX_FRAME, heartbeat=HEARTBEAT)
+
+
+# ---- This server's part in the elections: Raft among the servers that are known, once enough of them are there.
+
+
+class Election:
+    """`servers` returns the known servers, this one included. The first election waits for `expect` of them."""
+
+    def __init__(
+        self, name: str, connections: ElectionConnections, servers: Callable[[], Sequence[Member]], expect: int
+    ) -> None:
+        self._name = name
+        self._connections = connections
+        self._servers = servers
+        self._bootstrap = Bootstrap(expect, time.monotonic())
+        self.raft: Raft | None = None
+        """None until enough servers are there."""
+
+    @property
+    def leader(self) -> str | None:
+        """The server that Raft has elected, as far as this one knows."""
+        return None if self.raft is None else self.raft.leader
+
+    @property
+    def fault(self) -> str | None:
+        """Why there is no election, as a message for people."""
+        return self._bootstrap.fault
+
+    @property
+    def won(self) -> bool:
+        """Whether this server is elected. If it is alone in the election and has never seen all the expected servers,
+        it may just be cut off from them, so that does not count. The lease then shows whether there is a leader."""
+        raft = self.raft
+        return raft is not None and raft.elected and (self._bootstrap.complete or bool(raft.others))
+
+    def peers(self) -> list[Peer]:
+        """Return the servers that take part, by name, as this one sees them."""
+        reached = {self._name, *self._connections.connected()}
+        return peers(self._servers(), reached, self.leader)
+
+    def received(self, peer: str, message: Message) -> None:
+        """Handle a peer's message."""
+        if self.raft is None:
+            return
+        try:
+            self.raft.receive(peer, message)
+        except BadMessage as error:
+            log.warning("bad election message: %s", error, extra={"peer": peer})
+
+    def connection_changed(self, peer: str, up: bool) -> None:
+        """Note whether messages reach a peer from now on."""
+        if self.raft is not None:
+            (self.raft.connected if up else self.raft.disconnected)(peer)
+
+    def tick(self, group: asyncio.TaskGroup, *, eligible: bool, led: bool) -> None:
+        """Handle changes among the servers, and let Raft act. `led` says whether the cluster has had a leader."""
+        servers = {member.name: member.tags["rpc_addr"] for member in self._servers() if member.name != self._name}
+        now = time.monotonic()
+        self._bootstrap.update([self._name, *servers], now, led=led)
+        if (warning := self._bootstrap.warning(now)) is not None:
+            log.warning("there is no election yet: this server %s (bootstrap-expect)", warning)
+        if self._bootstrap.done:
+            self._elect_among(servers.keys())
+        self._connections.keep(group, servers)
+        if self.raft is not None:
+            self.raft.eligible = eligible
+            self.raft.tick()
+
+    def disconnect(self, group: asyncio.TaskGroup) -> None:
+        """Close the connections to the other servers."""
+        self._connections.keep(group, {})
+
+    def _elect_among(self, others: Collection[str]) -> None:
+        """Begin a new election if the set of servers has changed."""
+        if self.raft is not None:
+            if self.raft.others == others:
+                return
+            self.raft.close()
+        log.info("election among %s", ", ".join(sorted([self._name, *others])))
+        self.raft = Raft(self._name, others, self._connections.send)
+        for peer in self._connections.connected():
+            self.raft.connected(peer)
+
+
+def peers(servers: Sequence[Member], reached: Collection[str], elected: str | None) -> list[Peer]:
+    """Return the servers by name, with the state of each."""
+
+    def state(name: str) -> PeerState:
+        if name not in reached:
+            return PeerState.UNREACHABLE
+        return PeerState.LEADER if name == elected else PeerState.FOLLOWER
+
+    by_name = sorted(servers, key=lambda member: member.name)
+    return [Peer(member.name, member.tags["rpc_addr"], state(member.name)) for member in by_name]

@@ -1,0 +1,412 @@
+"""How a server becomes the leader and steps down.
+
+             may claim           epoch raised          stop
+    follow ────────────► claim ──────────────► lead ──────────► hand over
+       ▲                   │                    │
+       └────── failed ─────┴───── step down ────┘
+
+Raft elects a server quickly, but promises nothing: an election only permits a claim. The epoch in the store decides who
+leads, and the lease shows the other servers that the leader is there. A server that has its store to itself
+claims at once and needs neither election nor lease."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Sequence
+from itertools import count
+from typing import Protocol
+
+from dkronpy.cluster.election.claims import (
+    FRESH,
+    LONGEST_FRESH,
+    RENEWAL,
+    STEP_DOWN,
+    Claims,
+    Deposed,
+    Outdated,
+    claim,
+    outbid,
+    write_back,
+)
+from dkronpy.cluster.election.election import Election
+from dkronpy.cluster.election.raft import TICK, Raft
+from dkronpy.core.model.records import Epoch, Lease
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.writing import guard
+from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, Renewal, Store, StoreError
+from dkronpy.util.tasks import TaskEnded, leaves, needed
+
+log = logging.getLogger(__name__)
+
+RECLAIM = 1.0
+"""Seconds until the next claim after the store has failed."""
+HANDOVER = 5.0
+"""Seconds that a stopping leader waits for another server's claim."""
+SHOWN = 10.0
+"""Seconds within which the watch must show a claim. Until then, the mirror may be older than the store."""
+RETURNING = 1.0
+"""Seconds between attempts of a server that Raft has elected to hand that role to the leader."""
+
+
+class Term(Protocol):
+    """One epoch of leading."""
+
+    async def run(self) -> None:
+        """Lead until `stop`. Raises Deposed when the lead is lost."""
+        ...
+
+    def stop(self) -> None:
+        """Decide nothing more, and let `run` return."""
+        ...
+
+
+class Leadership:
+    """Takes one server through these states. `begin` makes the term for an epoch. `unable` returns why this server may
+    not lead now, or None. A server alone has no `election` until `share_store`."""
+
+    def __init__(
+        self,
+        name: str,
+        store: Store,
+        keys: Keys,
+        mirror: Mirror,
+        *,
+        election: Election | None,
+        unable: Callable[[], str | None],
+        begin: Callable[[Versioned[Epoch]], Term],
+        claims: Claims,
+    ) -> None:
+        self._name = name
+        self._store = store
+        self._keys = keys
+        self._mirror = mirror
+        self._election = election
+        self._shared = asyncio.Event()
+        """Set once there is an election."""
+        if election is not None:
+            self._shared.set()
+        self._unable = unable
+        self._begin = begin
+        self._claims = claims
+        self._stopping = asyncio.Event()
+        self._may_claim = asyncio.Event()
+        """Set when this server should claim the lead, or is asked to stop."""
+        self._epoch_changed = asyncio.Event()
+        self._term: Term | None = None
+        self.epoch = 0
+        """The epoch that this server leads; 0 while it does not lead."""
+        self._lease: Lease | None = None
+        """The newest lease that the mirror has shown."""
+        self._began = 0.0
+        """When (monotonic) this server began to watch the lease."""
+        self._first_revision = 0
+        """The mirror's revision at that time."""
+        self._highest = 0
+        """The highest epoch that this server knows of."""
+        self._last_led = 0
+        """The newest epoch that this server has led. If the store shows a lower one, it was restored."""
+        self._claiming = False
+        """Whether this server claims the lead, or has it."""
+        self._returned = 0.0
+        """When (monotonic) this server last handed its elected role to the leader."""
+        self._renewed = 0.0
+        """When (monotonic) the newest successful claim or renewal was begun."""
+
+    @property
+    def holds_lease(self) -> bool:
+        """Whether this server leads and has renewed its lease within `FRESH`, even if it hung since."""
+        fresh = min(FRESH * self._claims.stretch, LONGEST_FRESH)
+        return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed < fresh)
+
+    async def run(self) -> None:
+        """Take part until `stop`, then hand over."""
+        unsubscribe = self._mirror.subscribe(self._watch, self._keys.lease, self._keys.epoch)
+        self._began, self._first_revision = time.monotonic(), self._mirror.revision
+        self._claims.wait(self._began)
+        self._note_epoch()
+        try:
+            async with asyncio.TaskGroup() as group:
+                voting = needed(group, self._vote(group), "the election")
+                while await self._follow():
+                    self._claiming = True
+                    epoch = await self._claim()
+                    while epoch is not None:
+                        epoch = await self._lead(epoch)
+                    self._claiming = False
+                await self._hand_over()
+                voting.cancel()
+                if self._election is not None:
+                    self._election.disconnect(group)
+        finally:
+            unsubscribe()
+
+    def share_store(self, election: Election) -> None:
+        """Begin to vote, and to renew the lease while leading. Call this before any other server can use the store: so
+        far, nobody else can have claimed the lead, which is as good as a renewal."""
+        self._election, self._renewed = election, time.monotonic()
+        self._shared.set()
+
+    def stop(self) -> None:
+        """Stop deciding and hand over. `run` then returns."""
+        self._stopping.set()
+        self._may_claim.set()
+        if self._term is not None:
+            self._term.stop()
+
+    # ---- follow
+
+    async def _follow(self) -> bool:
+        """Wait until this server may claim the lead. Return False if it is stopped."""
+        if self._election is not None and not self._stopping.is_set():
+            self._may_claim.clear()
+            await self._may_claim.wait()
+        return not self._stopping.is_set()
+
+    def _won(self) -> int | None:
+        """Return the number of the election that this server has won and may claim with, or None."""
+        election = self._election
+        if election is None or election.raft is None or not election.won:
+            return None
+        raft, now = election.raft, time.monotonic()
+        unsure = self._renewing(now) is not None and not self._knows_of_end(now)
+        return None if unsure or self._other_leader(raft, now) is not None else raft.term
+
+    def _renewing(self, now: float) -> str | None:
+        """Return the leader if it is another server and may still be renewing its lease."""
+        stored = self._mirror.epoch
+        if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_led:
+            return None
+        starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
+        renews = starting or self._claims.fresh(now)  # a new leader's claim counts as its first renewal
+        return stored.value.node if renews else None
+
+    def _knows_of_end(self, now: float) -> bool:
+        """Whether this server's election shows that the leader is gone or gives way, whatever the lease says."""
+        raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
+        given = raft is not None and stored is not None and raft.given_by == stored.value.node
+        return given or self._claims.was_in_touch(now)
+
+    def _other_leader(self, raft: Raft, now: float) -> str | None:
+        """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
+        few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
+        leader = self._renewing(now)
+        gives_way = raft.given_by == leader and self._claims.permits(raft.term)
+        return leader if leader is not None and raft.hears(leader) and not gives_way else None
+
+    async def _vote(self, group: asyncio.TaskGroup) -> None:
+        await self._shared.wait()
+        election = self._election
+        assert election is not None, "a shared store has an election"
+        while True:
+            eligible = self._unable() is None and not self._stopping.is_set()
+            election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
+            if election.raft is not None:
+                now = time.monotonic()
+                if self._mirror.epoch is None:
+                    self._claims.unled(now)
+                elif self._other_leader(election.raft, now) is not None:
+                    self._claims.heard(now)
+                self._return_election(election.raft, now)
+                if eligible and not self._claiming and self._claims.due(now, self._won()):
+                    self._may_claim.set()
+            await asyncio.sleep(TICK)
+
+    def _return_election(self, raft: Raft, now: float) -> None:
+        """If Raft has elected this server although another one leads, hand the elected role to the leader. Otherwise
+        only the lease would show when the leader is gone."""
+        if raft.elected and not self._claiming and now - self._returned >= RETURNING:
+            leader = self._other_leader(raft, now)
+            if leader is not None:
+                self._returned = now
+                raft.hand_over(leader)
+
+    def connection_changed(self, peer: str, up: bool) -> None:
+        """Note whether election messages reach a peer from now on."""
+        if self._election is None or self._election.raft is None:
+            return
+        self._election.connection_changed(peer, up)
+        if not up and self._mirror.epoch is not None and peer == self._mirror.epoch.value.node:
+            self._claims.permit_again()  # if the leader was not the elected server, Raft does not miss it
+
+    def _watch(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            if change.kind == self._keys.lease.name:
+                self._lease = change.new
+                if change.new is None:
+                    self._claims.saw(time.monotonic())
+                elif change.new.released:
+                    self._claims.released()
+                else:
+                    self._claims.renewed(time.monotonic(), change.new.epoch)
+            else:
+                self._claims.saw(time.monotonic())
+                self._note_epoch()
+                self._epoch_changed.set()
+
+    def _note_epoch(self) -> None:
+        if self._mirror.epoch is not None:
+            self._highest = max(self._highest, self._mirror.epoch.value.epoch)
+            if self._mirror.epoch.value.epoch < self._last_led:
+                # This server remembers the runs that the store has lost. The former leader that the store names may
+                # have restarted since, and would start them again.
+                self._claims.permit_again()
+
+    # ---- claim
+
+    async def _claim(self) -> Versioned[Epoch] | None:
+        """Claim the lead. Return the epoch, or None if that fails."""
+        begun, won = time.monotonic(), self._won()
+        permitted = self._election is None or self._claims.permits(won)
+        if not permitted and not self._claims.due(begun, won):  # a renewal has arrived since this task was woken
+            return None
+        self._claims.claimed(begun, won)
+        try:
+            guards = await (self._permitted_claim(begun) if permitted else self._expired_lease())
+            if guards is None:
+                return None
+            epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest)
+        except Conflict:
+            log.info("another server claimed the lead first")
+            return None
+        except StoreError as error:
+            log.debug("can't claim the lead: %s", error)
+            self._claims.permit_again()
+            await asyncio.sleep(RECLAIM)
+            return None
+        self._renewed = begun
+        return epoch
+
+    async def _permitted_claim(self, now: float) -> Sequence[Guard] | None:
+        """Return the guards of a claim that an election permits. Return None if this server has to watch another one's
+        lease first. Raises the store's errors."""
+        if self._election is None or self._knows_of_end(now):
+            return ()
+        entry = await self._store.get(self._keys.epoch())  # the mirror of a server that was away may be behind
+        if entry is not None and self._keys.epoch.decode(entry.value).node == self._name:
+            return (Guard(entry.key, entry.revision),)
+        guards = await self._expired_lease()
+        if guards is None:
+            self._claims.permit_again()
+        return guards
+
+    async def _expired_lease(self) -> Sequence[Guard] | None:
+        """Return the guards of a claim that an expired lease permits: nobody has renewed it or claimed the lead since.
+        Return None if it was renewed after all, and this server has yet to read that change, for example because it was
+        suspended. Raises the store's errors."""
+        expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
+        entry = await self._store.get(self._keys.lease())
+        lease = None if entry is None else self._keys.lease.decode(entry.value)
+        # The mirror only shows changes, so it has never shown a lease that ended before this server began.
+        older = expired is None and entry is not None and entry.revision <= self._first_revision
+        if lease != expired and not older:
+            self._lease = lease
+            self._claims.found_renewed(time.monotonic())
+            return None
+        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
+
+    # ---- lead, step down
+
+    async def _lead(self, epoch: Versioned[Epoch]) -> Versioned[Epoch] | None:
+        """Lead until this server steps down. Return a higher epoch to lead on with, if a node demands one."""
+        seen = 0
+        extra = {"epoch": epoch.value.epoch}
+        try:
+            async with asyncio.TaskGroup() as group:
+                renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
+                await self._catch_up(epoch)
+                self._term = term = self._begin(epoch)
+                self.epoch = self._last_led = epoch.value.epoch
+                if self._stopping.is_set():
+                    term.stop()
+                await asyncio.wait([needed(group, term.run(), "leading", asked=self._stopping.is_set)])
+                renewing.cancel()
+        except* Outdated as errors:
+            first = leaves(errors)[0]
+            seen = first.seen if isinstance(first, Outdated) else 0
+            log.warning("%s, which is higher than this leader's", first, extra=extra)
+        except* Deposed as errors:
+            log.warning("no longer leading: %s", leaves(errors)[0], extra=extra)
+        except* TaskEnded as errors:
+            log.error("stepping down: %s", leaves(errors)[0], exc_info=errors, extra=extra)
+            await asyncio.sleep(RECLAIM)
+        finally:
+            self._term = None
+            self.epoch = 0
+        return await self._outbid(epoch, seen) if seen else None
+
+    async def _catch_up(self, epoch: Versioned[Epoch]) -> None:
+        """Wait until the mirror shows the claim. If the store was restored to an older state, write the current runs
+        back. Raises Deposed."""
+        try:
+            async with asyncio.timeout(SHOWN):
+                while self._mirror.epoch != epoch:
+                    self._epoch_changed.clear()
+                    await self._epoch_changed.wait()
+            await write_back(self._store, self._keys, self._mirror, epoch)
+        except TimeoutError:
+            raise Deposed(f"the watch of the store has not shown the claim for {SHOWN:.0f} s") from None
+        except StoreError as error:
+            self._claims.permit_again()
+            raise Deposed(f"the current runs can't be written back to the store: {error}") from error
+
+    async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
+        """Renew the lease while leading. Raises Deposed once the store has confirmed nothing for `STEP_DOWN`, or for
+        `FRESH` if it refuses renewals.
+
+        That time counts from the store's answers. What must count from the requests is the permission to start runs:
+        `holds_lease`. It ends by itself, so it does no harm to wait for a store that may just have become slow."""
+        await self._shared.wait()
+        guards = [Guard(self._keys.epoch(), epoch.revision)]
+        confirmed = time.monotonic()
+        for number in count(1):
+            record = Renewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
+            begun, stretch = time.monotonic(), self._claims.stretch
+            try:
+                async with asyncio.timeout(max(confirmed + STEP_DOWN * stretch - begun, 0)):
+                    await self._store.commit(guards, [record])
+            except Conflict:
+                raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
+            except (StoreError, TimeoutError) as error:
+                patience = stretch * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
+                if isinstance(error, TimeoutError) or time.monotonic() - confirmed >= patience:  # timers may fire early
+                    why = str(error) or "the store does not answer"
+                    raise Deposed(f"the lease could not be renewed for {patience:.0f} s: {why}") from error
+                await asyncio.sleep(RENEWAL / 5)
+            else:
+                self._renewed, confirmed = begun, time.monotonic()
+                await asyncio.sleep(max(begun + RENEWAL - confirmed, 0))
+
+    async def _outbid(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
+        """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
+        self._highest, self._renewed = max(self._highest, seen), time.monotonic()
+        try:
+            return await outbid(self._store, self._keys, stored, seen, time.time_ns)
+        except Conflict:
+            log.info("another server leads", extra={"epoch": stored.value.epoch})
+        except StoreError as error:
+            log.debug("can't claim the lead: %s", error)
+            self._claims.permit_again()
+        return None
+
+    # ---- hand over
+
+    async def _hand_over(self) -> None:
+        """Let another server claim now instead of when the lease expires. Wait up to `HANDOVER` until one has."""
+        raft = None if self._election is None else self._election.raft
+        stored = self._mirror.epoch
+        if raft is None or not raft.others or stored is None or stored.value.node != self._name:
+            return
+        self._epoch_changed.clear()
+        raft.hand_over()
+        try:
+            async with asyncio.timeout(HANDOVER):
+                record = Put(self._keys.lease(), encode(Lease(stored.value.epoch, 0, released=True)))
+                await self._store.commit([Guard(self._keys.epoch(), stored.revision)], [record])
+                await self._epoch_changed.wait()
+        except Conflict:
+            return
+        except (StoreError, TimeoutError) as error:
+            log.warning("no server has taken over the lead: %s", error or "no other server claimed")

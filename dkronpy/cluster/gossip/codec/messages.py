@@ -1,0 +1,219 @@
+"""The messages of memberlist, which detect failed nodes."""
+
+from __future__ import annotations
+
+import ipaddress
+from enum import IntEnum
+from functools import lru_cache
+from typing import ClassVar, Final, NamedTuple, TypeAlias
+
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.codec.records import I64, U8, U16, U32, Record, decode, encode
+from dkronpy.util.net.hosts import join_host_port
+
+
+class MessageType(IntEnum):
+    """The first byte of a message."""
+
+    PING = 0
+    INDIRECT_PING = 1
+    ACK = 2
+    SUSPECT = 3
+    ALIVE = 4
+    DEAD = 5
+    PUSH_PULL = 6
+    """The full state. Only in streams."""
+    COMPOUND = 7
+    """Wraps several messages."""
+    USER = 8
+    """A message of serf."""
+    COMPRESS = 9
+    """Wraps one message."""
+    ENCRYPT = 10
+    """Wraps a stream. Encrypted packets don't have this byte."""
+    NACK = 11
+    CRC = 12
+    """Wraps a packet."""
+    ERROR = 13
+    """The reason for a rejected stream. Only in streams."""
+
+
+class NodeState(IntEnum):
+    """The state of a node."""
+
+    ALIVE = 0
+    SUSPECT = 1
+    """It didn't answer, but may still refute."""
+    DEAD = 2
+    LEFT = 3
+    """It announced that it is leaving."""
+
+
+class Address(NamedTuple):
+    """A node's IP address as text, and its port."""
+
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        return join_host_port(self.host, self.port)
+
+
+@lru_cache(4096)
+def ip_bytes(host: str) -> bytes:
+    """Return an IP address as 4 or 16 bytes. Raises ValueError if it is invalid."""
+    return ipaddress.ip_address(host).packed
+
+
+@lru_cache(4096)
+def ip_text(ip: bytes) -> str:
+    """Return an IP address as text. Accepts IPv4 addresses in 16 bytes, which Go may send. Raises CodecError."""
+    try:
+        address = ipaddress.ip_address(ip)
+    except ValueError:
+        raise CodecError(f"an IP address has {len(ip)} bytes") from None
+    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
+    return str(mapped or address)
+
+
+class Ping(Record, frozen=True):
+    """Ask `node` for an Ack to the source."""
+
+    kind: ClassVar = MessageType.PING
+    seq_no: U32 = 0
+    node: str = ""
+    source_addr: bytes = b""
+    source_port: U16 = 0
+    source_node: str = ""
+
+
+class IndirectPing(Record, frozen=True):
+    """Ask another node to ping the target and forward its Ack, or to send a Nack if there is none."""
+
+    kind: ClassVar = MessageType.INDIRECT_PING
+    seq_no: U32 = 0
+    target: bytes = b""
+    port: U16 = 0
+    node: str = ""
+    nack: bool = False
+    source_addr: bytes = b""
+    source_port: U16 = 0
+    source_node: str = ""
+
+
+class Ack(Record, frozen=True):
+    """The answer to a Ping. Serf uses the payload for its coordinates."""
+
+    kind: ClassVar = MessageType.ACK
+    seq_no: U32 = 0
+    payload: bytes = b""
+
+
+class Nack(Record, frozen=True):
+    """The answer to an IndirectPing whose target didn't answer. It shows the sender that its own network works."""
+
+    kind: ClassVar = MessageType.NACK
+    seq_no: U32 = 0
+
+
+class Suspect(Record, frozen=True):
+    """The node `from_` suspects that `node` has failed."""
+
+    kind: ClassVar = MessageType.SUSPECT
+    incarnation: U32 = 0
+    node: str = ""
+    from_: str = ""
+
+
+class Dead(Record, frozen=True):
+    """The node is dead. If it sent this itself, it has left."""
+
+    kind: ClassVar = MessageType.DEAD
+    incarnation: U32 = 0
+    node: str = ""
+    from_: str = ""
+
+
+class Alive(Record, frozen=True):
+    """The node is alive. `vsn` has the minimum, maximum and current protocol version of memberlist, then of serf."""
+
+    kind: ClassVar = MessageType.ALIVE
+    incarnation: U32 = 0
+    node: str = ""
+    addr: bytes = b""
+    port: U16 = 0
+    meta: bytes = b""
+    vsn: bytes = b""
+
+
+class User(NamedTuple):
+    """A message of serf."""
+
+    body: bytes
+
+
+class PushPullHeader(Record, frozen=True):
+    """Followed by this number of PushPullNodes, and this number of bytes from serf."""
+
+    nodes: I64 = 0
+    user_state_len: I64 = 0
+    join: bool = False
+
+
+class PushPullNode(Record, frozen=True):
+    """A node as the sender knows it."""
+
+    name: str = ""
+    addr: bytes = b""
+    port: U16 = 0
+    meta: bytes = b""
+    incarnation: U32 = 0
+    state: U8 = 0
+    vsn: bytes = b""
+
+
+class UserHeader(Record, frozen=True):
+    """Precedes a message of serf in a stream."""
+
+    user_msg_len: I64 = 0
+
+
+class Refusal(Record, frozen=True):
+    """The reason for a rejected stream."""
+
+    kind: ClassVar = MessageType.ERROR
+    error: str = ""
+
+
+class Compressed(Record, frozen=True):
+    """Algorithm 0 is LZW."""
+
+    kind: ClassVar = MessageType.COMPRESS
+    algo: U8 = 0
+    buf: bytes = b""
+
+
+Message: TypeAlias = Ping | IndirectPing | Ack | Nack | Suspect | Alive | Dead | User
+"""The messages that a packet can carry."""
+
+REPEATED: Final = 2048
+"""How many decoded messages are kept. Each broadcast arrives about ten times, from different nodes."""
+_TYPES: Final = {int(kind.kind): kind for kind in (Ping, IndirectPing, Ack, Nack, Suspect, Alive, Dead)}
+
+
+def encode_message(message: Message | Refusal | Compressed) -> bytes:
+    """Encode a message, with its kind as the first byte."""
+    if isinstance(message, User):
+        return bytes((MessageType.USER,)) + message.body
+    return bytes((message.kind,)) + encode(message)
+
+
+@lru_cache(REPEATED)
+def decode_message(data: bytes) -> Message | None:
+    """Decode a message. Returns None for an unknown kind, which a newer peer may send. Raises CodecError."""
+    if not data:
+        raise CodecError("the message is empty")
+    if data[0] == MessageType.USER:
+        return User(data[1:])
+    kind = _TYPES.get(data[0])
+    return None if kind is None else decode(kind, data, 1)[0]

@@ -1,0 +1,183 @@
+"""What the state machines of gossip get and return."""
+
+from __future__ import annotations
+
+import heapq
+import random
+from collections.abc import Callable
+from typing import TypeAlias
+
+import msgspec
+
+from dkronpy.cluster.gossip.codec.messages import Address, Ping
+
+# ---- The errors of gossip.
+
+
+class GossipError(Exception):
+    """Gossip can't start or continue. The message says how to fix it."""
+
+
+class NameTakenError(GossipError):
+    """Another node has the same name, and most members know that one."""
+
+
+class UnreachableError(GossipError):
+    """A node doesn't answer, or isn't a member of this cluster."""
+
+
+class RejectedError(UnreachableError):
+    """A node has answered, but not as a member of this cluster would. It may have another key."""
+
+
+# ---- The effects that the state machines ask the driver to carry out.
+
+
+class SendPacket(msgspec.Struct, frozen=True):
+    """Send these messages in one datagram, with a checksum if the receiver supports it."""
+
+    to: Address
+    messages: tuple[bytes, ...]
+    crc: bool
+
+
+class StreamPing(msgspec.Struct, frozen=True):
+    """Ping over TCP. Report an Ack that arrives before `deadline` with `on_stream_ack`."""
+
+    to: Address
+    ping: Ping
+    deadline: int
+
+
+class StartPushPull(msgspec.Struct, frozen=True):
+    """Push/pull: exchange the full state with that node over TCP, and `merge` what it sends."""
+
+    to: Address
+
+
+class MembersChanged(msgspec.Struct, frozen=True):
+    """A member joined or left, or changed its tags, address or state."""
+
+
+class NameLost(msgspec.Struct, frozen=True):
+    """Most members voted that this node's name belongs to the node at `address`. This one must stop."""
+
+    address: Address
+
+
+class KeyringChanged(msgspec.Struct, frozen=True):
+    """A key was installed, removed or made the primary key."""
+
+
+class EventReceived(msgspec.Struct, frozen=True):
+    """A user event from any node, including this one."""
+
+    name: str
+    payload: bytes
+
+
+class QueryAcked(msgspec.Struct, frozen=True):
+    """The member has received this node's query."""
+
+    id: int
+    member: str
+
+
+class QueryAnswered(msgspec.Struct, frozen=True):
+    """The member has answered this node's query."""
+
+    id: int
+    member: str
+    payload: bytes
+
+
+class QueryClosed(msgspec.Struct, frozen=True):
+    """The query accepts no more answers."""
+
+    id: int
+
+
+class LeaveDone(msgspec.Struct, frozen=True):
+    """The other members know that this node is leaving, or the time for telling them is up."""
+
+
+Effect: TypeAlias = (
+    SendPacket
+    | StreamPing
+    | StartPushPull
+    | MembersChanged
+    | NameLost
+    | KeyringChanged
+    | EventReceived
+    | QueryAcked
+    | QueryAnswered
+    | QueryClosed
+    | LeaveDone
+)
+
+
+# ---- The time, randomness and effects of the pure state machines.
+
+
+class Timer:
+    """An action at a given time, which can be cancelled."""
+
+    __slots__ = ("_order", "action", "when")
+
+    def __init__(self, when: int, order: int, action: Callable[[], None]) -> None:
+        self.when = when
+        self._order = order
+        self.action: Callable[[], None] | None = action
+
+    def __lt__(self, other: Timer) -> bool:
+        return (self.when, self._order) < (other.when, other._order)
+
+    def cancel(self) -> None:
+        self.action = None
+
+
+class Context:
+    """Holds the current time (ns on any clock that never goes back), the timers, a random generator and the effects."""
+
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
+        self.now = 0
+        self._timers: list[Timer] = []
+        self._made = 0
+        self._effects: list[Effect] = []
+
+    def after(self, delay: int, action: Callable[[], None]) -> Timer:
+        """Call `action` after `delay` ns."""
+        self._made += 1
+        timer = Timer(self.now + delay, self._made, action)
+        heapq.heappush(self._timers, timer)
+        return timer
+
+    def emit(self, effect: Effect) -> None:
+        """Ask the driver to carry out an effect."""
+        self._effects.append(effect)
+
+    def set_time(self, now: int) -> None:
+        """Set the time to `now` without running timers, which is left to `advance`. This lets a node that was suspended
+        handle the waiting datagrams first. Otherwise it would suspect nodes whose answers have already arrived."""
+        self.now = max(self.now, now)
+
+    def advance(self, now: int) -> None:
+        """Set the time to `now`, and run the timers that are due, in order."""
+        self.set_time(now)
+        while self._timers and self._timers[0].when <= self.now:
+            action = heapq.heappop(self._timers).action
+            if action is not None:
+                action()
+
+    def deadline(self) -> int | None:
+        """Return when the next timer is due."""
+        while self._timers and self._timers[0].action is None:
+            heapq.heappop(self._timers)
+        return self._timers[0].when if self._timers else None
+
+    def take(self) -> list[Effect]:
+        """Return and clear the effects, in order."""
+        effects = self._effects
+        self._effects = []
+        return effects

@@ -1,0 +1,386 @@
+"""Connects a node's state machine to the clock and to the network: a UDP and a TCP socket on the same port."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections import deque
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from ipaddress import ip_address
+from typing import Any, Final, NamedTuple
+
+from dkronpy.cluster.gossip.codec.framing import (
+    MAX_PACKET,
+    Keyring,
+    PushPull,
+    StreamMessage,
+    StreamReader,
+    make_packet,
+    make_stream,
+    read_packet,
+)
+from dkronpy.cluster.gossip.codec.messages import Ack, Address, Ping, Refusal, User
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.context import (
+    Effect,
+    RejectedError,
+    SendPacket,
+    StartPushPull,
+    StreamPing,
+    UnreachableError,
+)
+from dkronpy.cluster.gossip.serf.serf import Serf
+from dkronpy.core.values.units import SECOND
+from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE, bound, family
+
+log = logging.getLogger(__name__)
+
+_MAX_WAITING: Final = 1024
+"""The most datagrams that may wait. More are dropped, as a network would."""
+_LATE: Final = SECOND // 20
+"""A timer that is later than this (ns) means that the process was suspended."""
+_AT_ONCE: Final = 64
+"""Datagrams handled before other tasks get a turn."""
+_MAX_STREAMS: Final = 1024
+"""The most incoming streams at once, for example of nodes that all join after a power failure. More are closed."""
+_STREAMS_READ: Final = 128
+"""The most incoming streams that are read at once, because each takes memory. Others wait."""
+_CHUNK: Final = 1 << 16
+_LARGE: Final = 1 << 14
+"""Streams with more bytes are decoded in a thread: 100 kB take about 10 ms, or 100 ms if compressed."""
+_LARGE_STATE: Final = 50
+"""States with more nodes are encoded in a thread."""
+_RECEIVE_BUFFER: Final = 2 << 20
+
+
+class Driver:
+    """Call `open`, then `run`, then the other methods, all in one event loop.
+
+    `on_effect` receives the effects that the driver doesn't carry out itself. `clock` is monotonic, in ns."""
+
+    def __init__(
+        self, serf: Serf, *, keyring: Keyring | None, clock: Callable[[], int], on_effect: Callable[[Effect], None]
+    ) -> None:
+        self._serf = serf
+        self._keyring = keyring
+        self._clock = clock
+        self._on_effect = on_effect
+        self._waiting: deque[tuple[bytes, Address, int]] = deque()
+        self._wake = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at: int | None = None
+        self._tasks: asyncio.TaskGroup | None = None
+        self._streams = 0
+        self._reading = asyncio.Semaphore(_STREAMS_READ)
+        self._datagrams = _Datagrams(self._arrived)
+        self._socket: socket.socket | None = None
+        self._other_socket: socket.socket | None = None
+        self._transport: asyncio.DatagramTransport | None = None
+        self._server: asyncio.Server | None = None
+        self._dropped = 0
+        self._refused = 0
+
+    # ---- life
+
+    async def open(self, sockets: Sockets) -> None:
+        """Start to listen and join the gossip. `run` answers what arrives."""
+        loop = asyncio.get_running_loop()
+        self._socket = sockets.datagram
+        self._transport, _ = await loop.create_datagram_endpoint(lambda: self._datagrams, sock=self._socket)
+        self._server = await asyncio.start_server(self._accepted, sock=sockets.stream, backlog=_MAX_STREAMS)
+        self.do(self._serf.start)
+
+    async def run(self) -> None:
+        """Handle datagrams and timers until cancelled. It only ends with an exception if there is a bug."""
+        async with asyncio.TaskGroup() as tasks:
+            self._tasks = tasks
+            try:
+                while True:
+                    await self._wake.wait()
+                    self._wake.clear()
+                    await self._turn()
+            finally:
+                self._tasks = None
+                self.close()
+
+    def close(self) -> None:
+        """Close the sockets."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._transport is not None:
+            self._transport.close()
+        if self._other_socket is not None:
+            self._other_socket.close()
+        if self._server is not None:
+            self._server.close()
+
+    def do(self, action: Callable[[], object]) -> None:
+        """Call a method of the state machine at the current time, and carry out the effects. Timers that are due run
+        later, once the waiting datagrams are read."""
+        self._serf.set_time(self._clock())
+        action()
+        self._settle()
+
+    # ---- datagrams and time
+
+    def _arrived(self, data: bytes, sender: Address) -> None:
+        if len(self._waiting) >= _MAX_WAITING:
+            self._dropped += 1
+            if _should_log(self._dropped):
+                log.warning("dropped %d datagrams: they arrive faster than this node can read them", self._dropped)
+            return
+        self._waiting.append((data, sender, self._clock()))
+        self._wake.set()
+
+    async def _turn(self) -> None:
+        await self._read_waiting()
+        deadline = self._serf.deadline()
+        if deadline is not None and self._clock() - deadline > _LATE:
+            self._catch_up()
+            await self._read_waiting()
+        self._serf.advance(self._clock())
+        self._settle()
+
+    async def _read_waiting(self) -> None:
+        """Handle and answer the datagrams that have arrived by now."""
+        for number in range(1, len(self._waiting) + 1):
+            data, sender, at = self._waiting.popleft()
+            self._serf.set_time(at)
+            self._receive(data, sender)
+            if number % _AT_ONCE == 0:
+                self._settle()
+                await asyncio.sleep(0)
+        self._settle()
+
+    def _catch_up(self) -> None:
+        """Take the datagrams that arrived while this process was suspended from the socket, before the event loop does.
+        Otherwise this node would suspect others that have answered."""
+        assert self._socket is not None
+        with suppress(OSError):  # BlockingIOError: there are no more
+            while len(self._waiting) < _MAX_WAITING:
+                self._datagrams.datagram_received(*self._socket.recvfrom(MAX_PACKET + 1))
+
+    def _receive(self, data: bytes, sender: Address) -> None:
+        try:
+            for message in read_packet(data, self._keyring):
+                self._serf.handle(message, sender)
+        except CodecError as error:
+            log.debug("rejected a datagram from %s: %s", sender, error)
+
+    def _settle(self) -> None:
+        """Carry out the effects, and set the timer for the state machine's next deadline."""
+        for effect in self._serf.take():
+            match effect:
+                case SendPacket():
+                    self._send(effect)
+                case StreamPing():
+                    self._start(self._stream_ping(effect))
+                case StartPushPull():
+                    self._start(self._try_push_pull(effect.to))
+                case _:
+                    self._on_effect(effect)
+        deadline = self._serf.deadline()
+        if deadline != self._timer_at:
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer_at, self._timer = deadline, None
+            if deadline is not None:
+                delay = max(0, deadline - self._clock()) / SECOND
+                self._timer = asyncio.get_running_loop().call_later(delay, self._due)
+
+    def _due(self) -> None:
+        self._timer_at = self._timer = None
+        self._wake.set()
+
+    def _send(self, effect: SendPacket) -> None:
+        assert self._transport is not None
+        assert self._socket is not None
+        data = make_packet(effect.messages, crc=effect.crc, compress=self._serf.profile.compress, keyring=self._keyring)
+        try:
+            if family(effect.to.host) == self._socket.family:
+                self._transport.sendto(data, effect.to)
+            else:
+                self._other_socket = self._other_socket or _for_other_family(self._socket)
+                self._other_socket.sendto(data, socket.MSG_DONTWAIT, effect.to)
+        except (OSError, ValueError) as error:  # the address is invalid, or this machine has no route to it
+            log.debug("can't send to %s: %s", effect.to, error)
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        if self._tasks is None:  # the driver is closing
+            work.close()
+        else:
+            self._tasks.create_task(work)
+
+    # ---- streams to others
+
+    async def push_pull(self, to: Address, *, join: bool = False) -> None:
+        """Push/pull: exchange the full state with the node at that address. Raises UnreachableError."""
+        answer = await self._ask(to, self._serf.state(join=join), self._serf.profile.stream_timeout)
+        if isinstance(answer, Refusal):
+            raise RejectedError(f"{to} rejected this node: {answer.error}")
+        if not isinstance(answer, PushPull):
+            raise UnreachableError(f"{to} didn't answer with its state")
+        try:
+            self.do(lambda: self._serf.merge(answer))
+        except CodecError as error:
+            raise UnreachableError(f"{to} sent an invalid state: {error}") from error
+
+    async def _try_push_pull(self, to: Address) -> None:
+        try:
+            await self.push_pull(to)
+        except UnreachableError as error:
+            log.info("push/pull failed: %s", error)
+
+    async def _stream_ping(self, effect: StreamPing) -> None:
+        try:
+            answer = await self._ask(effect.to, effect.ping, effect.deadline - self._clock())
+        except UnreachableError as error:
+            log.debug("%s", error)
+            return
+        if isinstance(answer, Ack):
+            self.do(lambda: self._serf.on_stream_ack(answer.seq_no))
+
+    async def _ask(self, to: Address, message: StreamMessage, timeout: int) -> StreamMessage:
+        try:
+            async with asyncio.timeout(max(0, timeout) / SECOND):
+                reader, writer = await asyncio.open_connection(to.host, to.port)
+                try:
+                    await self._write(writer, message)
+                    return await self._read(reader)
+                finally:
+                    writer.close()
+        except TimeoutError:
+            raise UnreachableError(f"{to} doesn't answer in time") from None
+        except OSError as error:
+            raise UnreachableError(f"can't reach {to}: {error.strerror or error}") from error
+        except CodecError as error:
+            raise RejectedError(f"{to} sent an invalid answer: {error}") from error
+
+    # ---- streams of others
+
+    def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if self._tasks is None:  # still starting: closing at once is better than making the peer wait
+            writer.close()
+            return
+        if self._streams >= _MAX_STREAMS:
+            self._refused += 1
+            if _should_log(self._refused):
+                log.warning("closed %d connections: there are too many at once", self._refused)
+            writer.close()
+            return
+        self._streams += 1
+
+        def served(_: asyncio.Task[None]) -> None:  # also runs if the task is cancelled before it starts
+            self._streams -= 1
+            writer.close()
+
+        self._tasks.create_task(self._serve(reader, writer)).add_done_callback(served)
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        peer = writer.get_extra_info("peername")
+        try:
+            async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND):
+                try:
+                    await self._answer(await self._read(reader), writer)
+                except CodecError as error:
+                    log.warning("rejected a stream from %s: %s", peer, error)
+                    await self._write(writer, Refusal(str(error)))
+        except OSError as error:
+            log.debug("a stream from %s ended early: %r", peer, error)
+
+    async def _answer(self, message: StreamMessage, writer: asyncio.StreamWriter) -> None:
+        """Raises CodecError."""
+        match message:
+            case PushPull():
+                await self._write(writer, self._serf.state())
+                self.do(lambda: self._serf.merge(message))
+            case Ping():
+                if message.node in ("", self._serf.name):
+                    await self._write(writer, Ack(message.seq_no))
+            case User():
+                self.do(lambda: self._serf.receive(message.body))
+            case _:
+                raise CodecError(f"unexpected {type(message).__name__}")
+
+    async def _read(self, reader: asyncio.StreamReader) -> StreamMessage:
+        """Raises CodecError and OSError."""
+        stream = StreamReader(self._keyring)
+        size = 0
+        while data := await reader.read(_CHUNK):
+            size += len(data)
+            message = stream.feed(data) if size < _LARGE else await asyncio.to_thread(stream.feed, data)
+            if message is not None:
+                return message
+        raise ConnectionError("it disconnected within a message" if size else "it disconnected without an answer")
+
+    async def _write(self, writer: asyncio.StreamWriter, message: StreamMessage) -> None:
+        def make() -> bytes:
+            return make_stream(message, compress=self._serf.profile.compress, keyring=self._keyring)
+
+        large = isinstance(message, PushPull) and len(message.nodes) > _LARGE_STATE
+        writer.write(await asyncio.to_thread(make) if large else make())
+        await writer.drain()
+
+
+def _should_log(count: int) -> bool:
+    """True for the first, second, fourth, eighth time and so on, so that strangers can't fill the log."""
+    return count.bit_count() == 1
+
+
+class _Datagrams(asyncio.DatagramProtocol):
+    def __init__(self, arrived: Callable[[bytes, Address], None]) -> None:
+        self._arrived = arrived
+
+    def datagram_received(self, data: bytes, addr: tuple[str | Any, int]) -> None:
+        if len(data) <= MAX_PACKET:
+            self._arrived(data, Address(addr[0], addr[1]))
+
+    def error_received(self, exc: Exception) -> None:
+        log.debug("a datagram wasn't delivered: %s", exc)
+
+
+class Sockets(NamedTuple):
+    """A TCP and a UDP socket on the same port."""
+
+    stream: socket.socket
+    datagram: socket.socket
+
+    @property
+    def port(self) -> int:
+        return self.stream.getsockname()[1]
+
+    def close(self) -> None:
+        self.stream.close()
+        self.datagram.close()
+
+
+def bind(address: Address) -> Sockets:
+    """Open the sockets. Port 0 picks a free port. Raises OSError."""
+    stream = bound(*address)
+    try:
+        sockets = Sockets(stream, bound(address.host, stream.getsockname()[1], socket.SOCK_DGRAM))
+    except OSError:
+        stream.close()
+        raise
+    sockets.datagram.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+    for each in sockets:
+        each.setblocking(False)
+    return sockets
+
+
+def _for_other_family(own: socket.socket) -> socket.socket:
+    """Return a socket that sends to members of the other IP version, and only on loopback if `own` does. Nobody reads
+    it: answers go to the address that a message names. Raises OSError."""
+    loopback, anywhere = ("::1", EVERYWHERE) if own.family == socket.AF_INET else ("127.0.0.1", ALL_IPV4)
+    return bound(loopback if ip_address(own.getsockname()[0]).is_loopback else anywhere, 0, socket.SOCK_DGRAM)
+
+
+async def resolve(host: str, port: int) -> list[Address]:
+    """Look up the addresses of a name. Raises UnreachableError."""
+    try:
+        addresses = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_DGRAM)
+    except OSError as error:
+        raise UnreachableError(f"can't resolve {host}: {error.strerror or error}") from error
+    return list(dict.fromkeys(Address(str(address[0]), port) for *_, address in addresses))

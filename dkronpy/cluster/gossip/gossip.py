@@ -1,0 +1,500 @@
+"""The agent's interface to gossip: members with tags, joining, leaving, events, queries and keys."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from dkronpy.cluster.gossip.codec.framing import Keyring, MissingKeyError, key_digest
+from dkronpy.cluster.gossip.codec.messages import Address
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
+from dkronpy.cluster.gossip.context import (
+    Effect,
+    EventReceived,
+    GossipError,
+    KeyringChanged,
+    LeaveDone,
+    MembersChanged,
+    NameLost,
+    NameTakenError,
+    QueryAcked,
+    QueryAnswered,
+    QueryClosed,
+    RejectedError,
+    UnreachableError,
+)
+from dkronpy.cluster.gossip.driver import Driver, bind, resolve
+from dkronpy.cluster.gossip.files import GossipFiles, Remembered
+from dkronpy.cluster.gossip.profile import LAN, Profile, pauses
+from dkronpy.cluster.gossip.serf.internal_queries import InternalName
+from dkronpy.cluster.gossip.serf.members import TagsError
+from dkronpy.cluster.gossip.serf.serf import Serf
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.values.units import SECOND
+from dkronpy.util.net.sockets import family
+from dkronpy.util.tasks import needed
+
+log = logging.getLogger(__name__)
+
+_SAVE_INTERVAL: Final = 1.0
+"""Seconds between two writes of the members file."""
+_ATTEMPTS: Final = 3
+"""How often a server is asked for the removed keys. Datagrams get lost, and servers of 0.3.0 never answer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GossipSettings:
+    """The settings of a node's gossip. `directory` holds its files, and `key` encrypts the traffic."""
+
+    name: str
+    bind: Address
+    advertise: Address
+    directory: Path
+    tags: Mapping[str, str] = field(default_factory=dict[str, str])
+    profile: Profile = LAN
+    key: bytes | None = None
+
+
+@dataclass(slots=True)
+class QueryResult:
+    """The members that acknowledged a query, and the answers by member."""
+
+    acks: list[str] = field(default_factory=list[str])
+    answers: dict[str, bytes] = field(default_factory=dict[str, bytes])
+
+
+@dataclass(slots=True)
+class KeyReport:
+    """The result of a key operation on all members. `keys` and `primary` count the members by key, in base64."""
+
+    members: int
+    answered: int = 0
+    errors: dict[str, str] = field(default_factory=dict[str, str])
+    """Error messages by member."""
+    keys: dict[str, int] = field(default_factory=dict[str, int])
+    primary: dict[str, int] = field(default_factory=dict[str, int])
+    unreached: list[str] = field(default_factory=list[str])
+    """The members that have not answered, also those that have failed."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether the operation succeeded on every member that is alive."""
+        return self.answered == self.members and not self.errors
+
+
+@dataclass(slots=True)
+class _Open:
+    result: QueryResult
+    enough: Callable[[QueryResult], bool]
+    done: asyncio.Future[QueryResult]
+
+
+class Gossip:
+    """Call `start`, then keep `run` running, all in one event loop.
+
+    `on_change` is called after `members` has changed, once for several changes at a time. `on_event` receives the name
+    and the payload of user events. An exception in either ends `run`."""
+
+    def __init__(
+        self,
+        settings: GossipSettings,
+        *,
+        on_change: Callable[[], None],
+        on_event: Callable[[str, bytes], None] = lambda name, payload: None,
+        clock: Callable[[], int] = time.monotonic_ns,
+        rng: random.Random | None = None,
+    ) -> None:
+        self._settings = settings
+        self._on_change = on_change
+        self._on_event = on_event
+        self._clock = clock
+        self._rng = rng or random.Random()
+        self._files = GossipFiles(settings.directory)
+        self._queries: dict[int, _Open] = {}
+        self._changed = asyncio.Event()
+        self._unsaved = asyncio.Event()
+        self._keys_changed = asyncio.Event()
+        self._met = asyncio.Event()
+        """Set when other servers may have come into view."""
+        self._left = asyncio.Event()
+        self._leaving = False
+        self._lost: asyncio.Future[None] | None = None
+        self._remembering = True
+        self._saving = asyncio.Lock()
+        """Held while the members' file is written or deleted."""
+        self.rejection: str | None = None
+        """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
+        self._rejection = ""
+        self.seeds: set[Address] = set()
+        """The addresses that the last `join` was given."""
+        self.with_other_key: set[Address] = set()
+        """The nodes that answered the last attempt to join them with a key that this node does not have."""
+
+    # ---- life
+
+    async def start(self) -> None:
+        """Start to listen. Raises GossipError, with a message that says how to fix it."""
+        settings = self._settings
+        self._remembered = await asyncio.to_thread(self._files.load)
+        self._keyring: Keyring | None = None
+        if settings.key is not None:
+            self._keyring = await asyncio.to_thread(self._files.keyring, settings.key)
+        try:
+            address = (await resolve(*settings.bind))[0]
+            named = await resolve(*settings.advertise)
+            advertise = min(named, key=lambda each: family(each.host) != family(address.host))
+            sockets = bind(address)
+        except (UnreachableError, OSError) as error:
+            raise GossipError(f"gossip can't listen on {settings.bind}: {error}") from error
+        try:
+            self._serf = Serf(
+                settings.profile,
+                self._rng,
+                name=settings.name,
+                address=Address(advertise.host, advertise.port or sockets.port),
+                tags=settings.tags,
+                keyring=self._keyring,
+                clocks=self._remembered.clocks,
+            )
+        except TagsError as error:
+            sockets.close()
+            raise GossipError(str(error)) from error
+        self._driver = Driver(self._serf, keyring=self._keyring, clock=self._clock, on_effect=self._on_effect)
+        await self._driver.open(sockets)
+
+    async def run(self) -> None:
+        """Take part in the cluster until cancelled. Raises NameTakenError, in an exception group, if another node has
+        the same name."""
+        self._lost = asyncio.get_running_loop().create_future()
+        async with asyncio.TaskGroup() as tasks:
+            needed(tasks, self._driver.run(), "gossip")
+            needed(tasks, self._report(), "report changed members")
+            needed(tasks, self._save_members(), "save the members")
+            needed(tasks, self._save_keys(), "save the keyring")
+            if self._keyring is not None:
+                needed(tasks, self._catch_up_on_removals(self._keyring), "catch up on removed keys")
+            tasks.create_task(self._rejoin(), name="rejoin")
+            await self._lost
+
+    def close(self) -> None:
+        """Close the sockets without telling the other members."""
+        self._driver.close()
+
+    def announce_stop(self) -> None:
+        """Tell the other members that this node is stopping, without waiting. They see it as failed at once, and so
+        still expect it back."""
+        self._driver.do(self._serf.stop)
+
+    async def leave(self, *, forget: bool = False) -> None:
+        """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
+        With `forget`, this node doesn't rejoin them after a restart."""
+        self._remembering = not forget
+        if forget:
+            async with self._saving:
+                await asyncio.to_thread(self._files.forget)
+        if not self._leaving:
+            self._leaving = True
+            self._driver.do(self._serf.leave)
+        await self._left.wait()
+
+    # ---- members
+
+    @property
+    def address(self) -> Address:
+        """The address at which other members reach this node."""
+        return self._serf.address
+
+    def members(self) -> Sequence[Member]:
+        """Return all known members by name, including this node and those that failed or left recently. The result is
+        the same object until a member changes."""
+        return self._serf.members()
+
+    def suspected(self) -> set[str]:
+        """Return the names of the members that still count as alive, but may have failed. `on_change` is not called
+        for them."""
+        return self._serf.suspected()
+
+    def set_tags(self, tags: Mapping[str, str]) -> None:
+        """Change this node's tags. Raises GossipError if they are too large."""
+        try:
+            self._driver.do(lambda: self._serf.set_tags(tags))
+        except TagsError as error:
+            raise GossipError(str(error)) from error
+
+    def force_leave(self, name: str) -> None:
+        """Make a failed member count as left on all nodes, also on those that know it while this one doesn't. A member
+        that is alive stays, and a node of that name can join again."""
+        self._driver.do(lambda: self._serf.force_leave(name))
+
+    def stats(self) -> dict[str, str]:
+        """Return serf's statistics, all as text."""
+        return self._serf.stats()
+
+    async def join(self, addresses: Iterable[tuple[str, int]]) -> int:
+        """Resolve these names, and join through all of them at once. Returns how many nodes answered, not counting this
+        one, and logs those that didn't."""
+        resolved: dict[Address, None] = {}
+        for host, port in addresses:
+            try:
+                resolved.update(dict.fromkeys(await resolve(host, port)))
+            except UnreachableError as error:
+                log.warning("can't join: %s", error)
+        resolved.pop(self.address, None)  # every node may have the same list, which then includes itself
+        self.seeds = set(resolved)
+        self._rejection = ""
+        joined = sum(await asyncio.gather(*map(self._join, resolved)))
+        self.rejection = "" if joined else self._rejection
+        return joined
+
+    def missing(self) -> list[Address]:
+        """Return the addresses of the members from before the restart that don't count as alive, in random order."""
+        alive = {member.name for member in self.members() if member.alive}
+        addresses = [at for name, at in self._remembered.members.items() if name not in alive and at != self.address]
+        return self._rng.sample(addresses, len(addresses))
+
+    async def reach(self, address: Address) -> None:
+        """Exchange the lists of members with the node at this address, if there is one."""
+        try:
+            await self._exchange_members(address)
+        except UnreachableError as error:
+            log.debug("can't join: %s", error)
+
+    async def _join(self, address: Address) -> bool:
+        try:
+            await self._exchange_members(address)
+        except UnreachableError as error:
+            log.warning("can't join: %s", error)
+            if isinstance(error, RejectedError):
+                self._rejection = str(error)
+            return False
+        log.info("joined through %s", address)
+        return True
+
+    async def _exchange_members(self, address: Address) -> None:
+        """Raises UnreachableError."""
+        try:
+            await self._driver.push_pull(address, join=True)
+        except UnreachableError as error:
+            if isinstance(error.__cause__, MissingKeyError):
+                self.with_other_key.add(address)
+            else:
+                self.with_other_key.discard(address)
+            raise
+        self.with_other_key.discard(address)
+        self._driver.do(self._serf.announce_join)
+
+    # ---- events, queries and keys
+
+    def event(self, name: str, payload: bytes = b"") -> None:
+        """Send a user event to all members. Raises ValueError if it is too large."""
+        self._driver.do(lambda: self._serf.event(name, payload))
+
+    async def query(
+        self,
+        name: str,
+        payload: bytes = b"",
+        *,
+        nodes: Sequence[str] = (),
+        tags: Mapping[str, str] | None = None,
+        ack: bool = False,
+        relays: int = 0,
+        timeout: int = 0,
+        enough: Callable[[QueryResult], bool] = lambda result: False,
+    ) -> QueryResult:
+        """Query all members, or those with these names or with tags that match these regular expressions. Wait for
+        `timeout` ns or until `enough` returns true. Raises ValueError if the query is too large."""
+        opened = _Open(QueryResult(), enough, asyncio.get_running_loop().create_future())
+
+        def ask() -> None:
+            number = self._serf.queries.ask(
+                name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout
+            )
+            self._queries[number] = opened
+
+        self._driver.do(ask)
+        return await opened.done
+
+    def keys(self) -> tuple[bytes, ...]:
+        """Return this node's keys, the primary key first. Empty if gossip isn't encrypted."""
+        return () if self._keyring is None else self._keyring.keys
+
+    async def list_keys(self) -> KeyReport:
+        """List the keys of all members."""
+        return await self._ask_about_keys(InternalName.LIST_KEYS, b"")
+
+    async def install_key(self, key: bytes) -> KeyReport:
+        """Install a key on all members, so that they can decrypt with it."""
+        return await self._ask_about_keys(InternalName.INSTALL_KEY, key)
+
+    async def use_key(self, key: bytes) -> KeyReport:
+        """Make an installed key the primary key of all members, which they encrypt with."""
+        return await self._ask_about_keys(InternalName.USE_KEY, key)
+
+    async def remove_key(self, key: bytes) -> KeyReport:
+        """Remove a key from all members. It must not be the primary key."""
+        return await self._ask_about_keys(InternalName.REMOVE_KEY, key)
+
+    async def _ask_about_keys(self, operation: InternalName, key: bytes) -> KeyReport:
+        report = KeyReport(sum(member.status is MemberStatus.ALIVE for member in self.members()))
+        result = await self.query(
+            operation,
+            encode_serf(KeyRequest(key)),
+            enough=lambda result: len(result.answers) >= report.members,
+        )
+        for member, payload in result.answers.items():
+            report.answered += 1
+            try:
+                answer = decode_as(KeyResponse, payload)
+            except CodecError as error:
+                report.errors[member] = str(error)
+                continue
+            if not answer.result:
+                report.errors[member] = answer.message
+            for held in answer.keys:
+                report.keys[held] = report.keys.get(held, 0) + 1
+            if answer.primary_key:
+                report.primary[answer.primary_key] = report.primary.get(answer.primary_key, 0) + 1
+        expected = {member.name for member in self.members() if member.alive or member.status is MemberStatus.FAILED}
+        report.unreached = sorted(expected - result.answers.keys())
+        return report
+
+    # ---- background tasks
+
+    async def _report(self) -> None:
+        while True:
+            await self._changed.wait()
+            self._changed.clear()
+            self._unsaved.set()
+            self._met.set()
+            self._on_change()
+
+    async def _save_members(self) -> None:
+        """Save the members, including failed ones: they may be back when this node restarts."""
+        saved = None
+        while True:
+            await self._unsaved.wait()
+            self._unsaved.clear()
+            members = {
+                member.name: Address(member.addr, member.port)
+                for member in self.members()
+                if member.name != self._settings.name and member.status is not MemberStatus.LEFT
+            }
+            remembered = Remembered(members, self._serf.clocks())
+            async with self._saving:
+                if (
+                    self._remembering
+                    and remembered != saved
+                    and await self._write(partial(self._files.save, remembered))
+                ):
+                    saved = remembered
+            await asyncio.sleep(_SAVE_INTERVAL)
+
+    async def _save_keys(self) -> None:
+        while True:
+            await self._keys_changed.wait()
+            self._keys_changed.clear()
+            if self._keyring is not None and self._settings.key is not None:
+                await self._write(partial(self._files.save_keyring, self._keyring, self._settings.key))
+
+    async def _catch_up_on_removals(self, keyring: Keyring) -> None:
+        """Ask each server that comes into view which keys were removed. A node that was away meanwhile would otherwise
+        let in whoever has such a key."""
+        known = set[str]()
+        while True:
+            await self._met.wait()
+            self._met.clear()
+            servers = {m.name for m in self.members() if m.alive and m.is_server and m.name != self._settings.name}
+            unasked, known = servers - known, servers
+            for _ in range(_ATTEMPTS):
+                if unasked and len(keyring.keys) > 1:
+                    unasked -= await self._drop_removed_keys(keyring, unasked)
+
+    async def _drop_removed_keys(self, keyring: Keyring, servers: set[str]) -> set[str]:
+        """Remove the keys that any server has removed. Wait for the answers of `servers`, and return who answered."""
+        result = await self.query(
+            InternalName.REMOVED_KEYS, tags={"server": "^true$"}, enough=lambda result: result.answers.keys() >= servers
+        )
+        for server, answer in result.answers.items():
+            for key in keyring.keys[1:]:
+                if key_digest(key).encode() in answer.split():
+                    log.info("removed a key that %s had removed while this node was away", server)
+                    keyring.remove(key)
+                    self._keys_changed.set()
+        return set(result.answers)
+
+    async def _write(self, save: Callable[[], None]) -> bool:
+        """Return whether it was saved."""
+        try:
+            await asyncio.to_thread(save)
+        except OSError as error:
+            log.error("gossip can't write to %s: %s", self._settings.directory, error)
+            return False
+        return True
+
+    async def _rejoin(self) -> None:
+        """Try to join the members from before the restart, until one answers or another node has found this one.
+
+        The first attempt is made in any case. Gossip may have told this node of others by then, but only the answer to
+        a join tells it that they take it for dead."""
+        others = (at for name, at in self._remembered.members.items() if name != self._settings.name)
+        remembered = [at for at in others if at != self.address]  # this node may have got another one's address
+        for pause in pauses(self._settings.profile.reconnect_interval / SECOND):
+            if not remembered or self._leaving:
+                return
+            self._rng.shuffle(remembered)
+            for address in remembered:
+                if await self._join(address):
+                    return
+            await asyncio.sleep(pause)
+            if self._has_peers():
+                return
+
+    def _has_peers(self) -> bool:
+        return sum(member.alive for member in self.members()) > 1
+
+    # ---- effects of the state machine
+
+    def _on_effect(self, effect: Effect) -> None:
+        match effect:
+            case MembersChanged():
+                self._changed.set()
+            case EventReceived():
+                self._on_event(effect.name, effect.payload)
+            case QueryAcked():
+                self._answered(effect.id, lambda result: result.acks.append(effect.member))
+            case QueryAnswered():
+                self._answered(effect.id, lambda result: result.answers.update({effect.member: effect.payload}))
+            case QueryClosed():
+                opened = self._queries.pop(effect.id, None)
+                if opened is not None and not opened.done.done():
+                    opened.done.set_result(opened.result)
+            case KeyringChanged():
+                self._keys_changed.set()
+            case LeaveDone():
+                self._left.set()
+            case NameLost():
+                if self._lost is not None and not self._lost.done():
+                    self._lost.set_exception(
+                        NameTakenError(
+                            f"the node at {effect.address} is also called {self._settings.name}: "
+                            "names must be unique, so start this one with another --node-name and an empty --data-dir"
+                        )
+                    )
+            case _:
+                raise AssertionError(f"the driver should have handled {effect}")
+
+    def _answered(self, number: int, add: Callable[[QueryResult], None]) -> None:
+        opened = self._queries.get(number)
+        if opened is None:
+            return
+        add(opened.result)
+        if opened.enough(opened.result):
+            self._driver.do(lambda: self._serf.queries.close(number))

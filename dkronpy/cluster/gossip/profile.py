@@ -1,0 +1,110 @@
+"""The timing of gossip."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.values.units import parse_duration
+
+# ---- The timing of gossip: memberlist's and serf's settings for three kinds of network. All times are in ns.
+
+
+class Profile(msgspec.Struct, frozen=True, kw_only=True):
+    """Intervals, timeouts and counts. The defaults are for a local network (LAN)."""
+
+    probe_interval: int = parse_duration("1s")
+    """Between two probes. With n nodes, each one is probed every n intervals."""
+    probe_timeout: int = parse_duration("500ms")
+    """How long a node may take to answer a ping before indirect pings start."""
+    indirect_checks: int = 3
+    """How many other nodes send an indirect ping."""
+    awareness_max: int = 8
+    """The limit of the health score. An unhealthy node waits up to this many times longer to suspect another."""
+    suspicion_mult: int = 4
+    """A suspected node has suspicion_mult × log10(nodes) × probe_interval to refute, once enough others confirm the
+    suspicion."""
+    suspicion_max_mult: int = 6
+    """With only one accuser, a suspected node has this many times longer. Each confirmation shortens that."""
+    gossip_interval: int = parse_duration("200ms")
+    """Between two rounds of gossip."""
+    gossip_nodes: int = 3
+    """How many nodes get the broadcasts of a round."""
+    gossip_to_the_dead: int = parse_duration("30s")
+    """How long a dead node still gets broadcasts, so that it can refute. Then SWIM forgets it, but serf doesn't."""
+    retransmit_mult: int = 4
+    """Each node sends a broadcast retransmit_mult × log10(nodes) times."""
+    push_pull_interval: int = parse_duration("30s")
+    """Between two push/pulls with a random node. Longer with more than 32 nodes."""
+    reclaim_after: int = parse_duration("5s")
+    """After this time another address may take the name of a dead node."""
+    stream_timeout: int = parse_duration("10s")
+    """For a whole exchange over TCP."""
+    packet_size: int = 1400
+    """The most bytes in a datagram that every network path can carry."""
+    compress: bool = False
+    """Whether to compress what is sent. That takes 1 µs per byte and only pays off where bandwidth is expensive.
+    Compressed data from others is always accepted."""
+
+    broadcast_timeout: int = parse_duration("5s")
+    """How long a leaving node waits until its broadcasts are sent."""
+    leave_delay: int = parse_duration("1s")
+    """How long it then stays, to answer nodes that don't know yet."""
+    reap_interval: int = parse_duration("15s")
+    """Between two checks for members to forget."""
+    reconnect_interval: int = parse_duration("30s")
+    """Between two attempts to reach a failed member."""
+    reconnect_timeout: int = parse_duration("24h")
+    """How long a failed member is remembered."""
+    tombstone_timeout: int = parse_duration("24h")
+    """How long a member that left is remembered."""
+    intent_timeout: int = parse_duration("5m")
+    """How long the join or leave message of an unknown member is remembered."""
+    query_mult: int = 16
+    """A query waits query_mult × log10(nodes) × gossip_interval for answers."""
+
+
+LAN: Final = Profile()
+"""Nodes in a local network."""
+
+WAN: Final = Profile(
+    probe_interval=parse_duration("5s"),  # a lost packet and a slow path are common
+    probe_timeout=parse_duration("3s"),  # round trips of up to a second, with retransmissions on the way
+    suspicion_mult=6,  # a longer outage of a path isn't a failed node
+    gossip_interval=parse_duration("500ms"),  # fewer packets,
+    gossip_nodes=4,  # but to one more node each time
+    gossip_to_the_dead=parse_duration("60s"),  # as push_pull_interval
+    push_pull_interval=parse_duration("60s"),
+    stream_timeout=parse_duration("30s"),
+    compress=True,
+)
+"""Nodes in distant networks. Slower to suspect a node."""
+
+LOCAL: Final = Profile(
+    probe_timeout=parse_duration("200ms"),  # no network is in between
+    indirect_checks=1,
+    suspicion_mult=3,  # a node that doesn't answer is most likely dead
+    gossip_interval=parse_duration("100ms"),
+    gossip_to_the_dead=parse_duration("15s"),  # as push_pull_interval
+    retransmit_mult=2,  # no packets are lost
+    push_pull_interval=parse_duration("15s"),
+    stream_timeout=parse_duration("1s"),
+)
+"""Nodes on one machine. Faster."""
+
+PROFILES: Final = {"lan": LAN, "wan": WAN, "local": LOCAL}
+
+
+# ---- Pauses between attempts to reach a node that may be starting.
+
+_FIRST: Final = 0.5
+
+
+def pauses(longest: float) -> Iterator[float]:
+    """Yield pauses in seconds without end: first a short one, then twice as long each time, up to `longest`."""
+    pause = _FIRST
+    while True:
+        yield min(pause, longest)
+        pause = min(2 * pause, longest)

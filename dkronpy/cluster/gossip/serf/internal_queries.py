@@ -1,0 +1,181 @@
+"""The queries that serf itself asks and answers."""
+
+from __future__ import annotations
+
+import base64
+import logging
+from collections.abc import Callable
+from enum import StrEnum
+from typing import Final
+
+from dkronpy.cluster.gossip.codec.framing import Keyring, KeyringError
+from dkronpy.cluster.gossip.codec.messages import Address, ip_bytes, ip_text
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.codec.serf_messages import (
+    KeyRequest,
+    KeyResponse,
+    Query,
+    Response,
+    WireMember,
+    decode_as,
+    encode_serf,
+)
+from dkronpy.cluster.gossip.context import Context, KeyringChanged, NameLost
+from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.serf.members import Members
+from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE, Queries
+from dkronpy.cluster.gossip.swim.nodes import Node
+from dkronpy.cluster.gossip.swim.outlet import suspicion_timeout
+from dkronpy.cluster.gossip.swim.swim import Swim
+
+log = logging.getLogger(__name__)
+
+# ---- The queries that serf itself answers: reachability, name conflicts, and the keyring.
+
+
+class InternalName(StrEnum):
+    """The names of these queries."""
+
+    PING = "_serf_ping"
+    """Only needs an acknowledgement."""
+    CONFLICT = "_serf_conflict"
+    INSTALL_KEY = "_serf_install-key"
+    USE_KEY = "_serf_use-key"
+    REMOVE_KEY = "_serf_remove-key"
+    LIST_KEYS = "_serf_list-keys"
+    REMOVED_KEYS = "dkron-removed-keys"
+    """Not one of serf's. The answer is the digests of the keys that were removed, separated by spaces."""
+
+
+class InternalQueries:
+    """Answers internal queries. `keyring` is None if gossip isn't encrypted."""
+
+    def __init__(self, context: Context, me: str, members: Members, keyring: Keyring | None) -> None:
+        self._context = context
+        self._me = me
+        self._members = members
+        self._keyring = keyring
+
+    def answer(self, query: Query) -> bytes | None:
+        """Return this node's answer, or None."""
+        match query.name:
+            case InternalName.CONFLICT:
+                return self._who_has(query.payload.decode(errors="replace"))
+            case InternalName.LIST_KEYS:
+                return self._list_keys(query)
+            case InternalName.INSTALL_KEY:
+                return self._change(query, Keyring.add)
+            case InternalName.USE_KEY:
+                return self._change(query, Keyring.use)
+            case InternalName.REMOVE_KEY:
+                return self._change(query, Keyring.remove)
+            case InternalName.REMOVED_KEYS if self._keyring is not None:
+                return " ".join(self._keyring.removed).encode()
+            case _:
+                return None
+
+    def _who_has(self, name: str) -> bytes | None:
+        """Return the member with this name. A node doesn't vote about itself."""
+        known = self._members.get(name)
+        if name == self._me or known is None:
+            return None
+        member = known.member
+        return encode_serf(
+            WireMember(
+                member.name,
+                ip_bytes(member.addr),
+                member.port,
+                member.tags,
+                member.status,
+                member.protocol_min,
+                member.protocol_max,
+                member.protocol_cur,
+                member.delegate_min,
+                member.delegate_max,
+                member.delegate_cur,
+            )
+        )
+
+    def _change(self, query: Query, change: Callable[[Keyring, bytes], None]) -> bytes:
+        if self._keyring is None:
+            return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
+        try:
+            change(self._keyring, decode_as(KeyRequest, query.payload).key)
+        except (KeyringError, CodecError) as error:
+            log.error("%s: %s", query.name, error)
+            return encode_serf(KeyResponse(False, str(error)))
+        log.info("%s changed the keyring: %s", query.source_node, query.name)
+        self._context.emit(KeyringChanged())
+        return encode_serf(KeyResponse(True))
+
+    def _list_keys(self, query: Query) -> bytes:
+        """Return as many keys as fit into the answer."""
+        if self._keyring is None:
+            return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
+        keys = [base64.b64encode(key).decode() for key in self._keyring.keys]
+        answer = encode_serf(KeyResponse(True, "", tuple(keys), keys[0]))
+        for count in range(len(keys) - 1, -1, -1):
+            if len(encode_serf(Response(query.ltime, query.id, self._me, 0, answer))) <= MAX_RESPONSE:
+                break
+            message = f"truncated: the first {count} of {len(keys)} keys"
+            answer = encode_serf(KeyResponse(True, message, tuple(keys[:count]), keys[0]))
+        return answer
+
+
+# ---- Resolves name conflicts. If two nodes have the same name, the members vote, and the loser stops.
+
+_ROUNDS: Final = 5
+"""Gossip rounds after which a broadcast has almost certainly reached all nodes."""
+
+
+class Conflicts:
+    """Handles conflicts about this node's own name."""
+
+    def __init__(self, context: Context, profile: Profile, swim: Swim, queries: Queries) -> None:
+        self._context = context
+        self._profile = profile
+        self._swim = swim
+        self._queries = queries
+        self._other: Address | None = None
+        """The other node with this name, until the votes are counted."""
+
+    def on_conflict(self, node: Node, address: Address) -> None:
+        """A node at `address` has the same name as `node`."""
+        if node is not self._swim.me:
+            log.warning("two nodes are called %s: one at %s, one at %s", node.name, node.address, address)
+            return
+        if self._other is None:
+            log.info("another %s was reported at %s; the members will vote on the name", node.name, address)
+            self._context.after(self._vote_delay(), self._prepare)
+        self._other = address
+
+    def _vote_delay(self) -> int:
+        """Return how long to wait before the vote. The other node may be this one before it restarted at a new address.
+        In that case the old address is soon found dead."""
+        suspicion = suspicion_timeout(self._profile.suspicion_mult, len(self._swim.nodes), self._profile.probe_interval)
+        return 2 * suspicion + self._profile.reclaim_after
+
+    def _prepare(self) -> None:
+        """Before the vote, announce this node to all members that don't consider the other one alive."""
+        self._swim.announce()
+        self._context.after(_ROUNDS * self._profile.gossip_interval, self._vote)
+
+    def _vote(self) -> None:
+        self._queries.ask(InternalName.CONFLICT, self._swim.me.name.encode(), collect=self._count)
+
+    def _count(self, answers: dict[str, bytes]) -> None:
+        """Count the votes. This node gives up the name unless it has a majority. Without votes nothing happens."""
+        other, self._other = self._other, None
+        mine = sum(self._is_mine(*answer) for answer in answers.items())
+        level = logging.INFO if mine == len(answers) else logging.WARNING
+        log.log(level, "%d of %d members voted that the name belongs to this node", mine, len(answers))
+        if answers and other is not None and mine <= len(answers) // 2:
+            self._context.emit(NameLost(other))
+
+    def _is_mine(self, voter: str, payload: bytes) -> bool:
+        try:
+            member = decode_as(WireMember, payload)
+            return Address(ip_text(member.addr), member.port) == self._swim.me.address
+        except CodecError as error:
+            log.warning("can't read the vote of %s: %s", voter, error)
+            return False

@@ -1,0 +1,350 @@
+"""The state machine of a node: SWIM with serf on top. Pure: messages and the time go in, effects come out."""
+
+from __future__ import annotations
+
+import logging
+import random
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.cluster.gossip.codec.framing import Keyring, PushPull
+from dkronpy.cluster.gossip.codec.messages import Address, Message, MessageType, User
+from dkronpy.cluster.gossip.codec.serf_messages import (
+    JoinIntent,
+    LeaveIntent,
+    PastEvent,
+    PastEvents,
+    Query,
+    Relay,
+    Response,
+    SerfMessage,
+    SerfState,
+    UserEvent,
+    decode_as,
+    decode_serf,
+    encode_serf,
+)
+from dkronpy.cluster.gossip.context import Context, EventReceived, LeaveDone, StartPushPull
+from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.serf.coordinates import LocalCoordinate
+from dkronpy.cluster.gossip.serf.internal_queries import Conflicts, InternalQueries
+from dkronpy.cluster.gossip.serf.lamport import LamportClock, Recent
+from dkronpy.cluster.gossip.serf.members import Members, encode_tags
+from dkronpy.cluster.gossip.serf.queries import Queries
+from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST, Node
+from dkronpy.cluster.gossip.swim.outlet import Broadcasts, retransmits
+from dkronpy.cluster.gossip.swim.swim import Swim
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+
+log = logging.getLogger(__name__)
+
+PROTOCOL: Final = (2, 5, 4)
+"""Minimum, maximum and current version of serf's protocol. The current one is 4, as in Dkron."""
+MAX_EVENT: Final = 512
+"""The most bytes in an event's name and payload."""
+_MAX_QUEUE: Final = 4096
+"""The most waiting broadcasts of each kind."""
+_USER: Final = bytes((MessageType.USER,))
+
+
+class Clocks(msgspec.Struct, frozen=True):
+    """The Lamport clocks. They must not go back when a node restarts."""
+
+    member: int = 1
+    event: int = 1
+    query: int = 1
+
+
+class Serf:
+    """One node. Call `advance` or `set_time` before any other method, and afterwards carry out the effects that `take`
+    returns. Times are in ns, on any clock that never goes back."""
+
+    def __init__(
+        self,
+        profile: Profile,
+        rng: random.Random,
+        *,
+        name: str,
+        address: Address,
+        tags: Mapping[str, str],
+        keyring: Keyring | None = None,
+        clocks: Clocks = Clocks(),  # noqa: B008
+    ) -> None:
+        """Raises TagsError if the tags are too large."""
+        context = Context(rng)
+        self.profile = profile
+        self._context = context
+        self.set_time, self.advance, self.deadline, self.take = (
+            context.set_time,
+            context.advance,
+            context.deadline,
+            context.take,
+        )
+        self._clock = LamportClock(clocks.member)
+        self._event_clock = LamportClock(clocks.event)
+        self._query_clock = LamportClock(clocks.query)
+        self._intents = Broadcasts()
+        self._events = Broadcasts()
+        self._recent = Recent[PastEvent](clocks.event)
+        self._keyring = keyring
+        self._coordinate = LocalCoordinate(rng)
+        self._swim = Swim(
+            context,
+            profile,
+            self,
+            name=name,
+            address=address,
+            versions=bytes(MEMBERLIST + PROTOCOL),
+            meta=encode_tags(tags),
+            encrypted=lambda: keyring is not None,
+        )
+        self._members = Members(context, profile, name, self._clock, self.announce_join, self._coordinate.forget)
+        internal = InternalQueries(context, name, self._members, keyring)
+        self.queries = Queries(context, profile, self._swim, self._members, self._query_clock, internal.answer)
+        self._conflicts = Conflicts(context, profile, self._swim, self.queries)
+
+    def start(self) -> None:
+        """Announce this node, and start the periodic work."""
+        self._swim.start()
+        self._every(self.profile.reap_interval, self._reap)
+        self._every(self.profile.reconnect_interval, self._reconnect)
+
+    def _every(self, interval: int, action: Callable[[], None]) -> None:
+        def act() -> None:
+            action()
+            self._context.after(interval, act)
+
+        self._context.after(interval, act)
+
+    # ---- actions of this node
+
+    def members(self) -> Sequence[Member]:
+        """Return all known members by name, including this node. The result is the same object until a member
+        changes."""
+        return self._members.by_name()
+
+    def suspected(self) -> set[str]:
+        """Return the names of the members that still count as alive, but have missed a probe and not refuted that."""
+        return {node.name for node in self._swim.nodes if node.suspicion is not None}
+
+    def set_tags(self, tags: Mapping[str, str]) -> None:
+        """Change this node's tags. Raises TagsError if they are too large."""
+        meta = encode_tags(tags)
+        if meta != self._swim.me.meta:
+            self._swim.set_meta(meta)
+
+    def announce_join(self) -> None:
+        """Announce that this node has joined and isn't leaving. Overrides older messages about it."""
+        join = JoinIntent(self._clock.time, self._swim.me.name)
+        self._members.join_intent(join)
+        self._broadcast(self._intents, encode_serf(join))
+
+    def event(self, name: str, payload: bytes) -> None:
+        """Send a user event to all members. Raises ValueError if it is too large."""
+        if len(name.encode()) + len(payload) > MAX_EVENT:
+            raise ValueError(f"an event's name and payload may have at most {MAX_EVENT} bytes")
+        event = UserEvent(self._event_clock.increment(), name, payload)
+        self._on_event(event)
+        self._broadcast(self._events, encode_serf(event))
+
+    def leave(self) -> None:
+        """Tell all members that this node is leaving. LeaveDone follows."""
+        self._members.leaving = True
+        leave = LeaveIntent(self._clock.increment(), self._swim.me.name)
+        self._members.leave_intent(leave)
+        if not self._swim.others_alive():
+            self._swim.leave(lambda: self._context.emit(LeaveDone()))
+            return
+        gone = self._once(lambda: self._swim.leave(self._once(self._left)))
+        self._intents.add(encode_serf(leave), done=gone)
+        self._swim.outlet.wake()
+
+    def stop(self) -> None:
+        """Tell all members that this node is stopping, and may come back. They see it as failed."""
+        self._swim.stop()
+
+    def force_leave(self, name: str) -> None:
+        """Tell all members that another one has left. If it is alive, it refutes that."""
+        leave = LeaveIntent(self._clock.increment(), name)
+        if self._members.leave_intent(leave):
+            self._broadcast(self._intents, encode_serf(leave))
+
+    def _once(self, action: Callable[[], None]) -> Callable[[], None]:
+        """Return a callback that runs `action`. If it isn't called, `action` runs after the broadcast timeout. It runs
+        from a timer in any case, because it may change the queue that is being sent."""
+        timer = self._context.after(self.profile.broadcast_timeout, action)
+
+        def early() -> None:
+            if timer.action is not None:
+                timer.cancel()
+                self._context.after(0, action)
+
+        return early
+
+    def _left(self) -> None:
+        self._context.after(self.profile.leave_delay, lambda: self._context.emit(LeaveDone()))
+
+    # ---- input from other nodes. All of these raise CodecError if it is invalid
+
+    def handle(self, message: Message, sender: Address) -> None:
+        """Handle a message from a datagram."""
+        self._swim.receive(message, sender)
+
+    def on_stream_ack(self, seq_no: int) -> None:
+        """Handle the answer to a StreamPing."""
+        self._swim.on_stream_ack(seq_no)
+
+    def state(self, *, join: bool = False) -> PushPull:
+        """Return this node's state for a push/pull."""
+        return self._swim.state(join=join)
+
+    def merge(self, remote: PushPull) -> None:
+        """Merge the other side's state."""
+        self._swim.merge(remote)
+
+    @property
+    def name(self) -> str:
+        return self._swim.me.name
+
+    @property
+    def address(self) -> Address:
+        return self._swim.me.address
+
+    # ---- time
+
+    def _reap(self) -> None:
+        self._members.reap()
+        for queue in (self._intents, self._events, self.queries.broadcasts):
+            queue.prune(_MAX_QUEUE)
+
+    def _reconnect(self) -> None:
+        """Try to reach a failed member. All nodes together try each one about once per interval."""
+        failed = self._members.of(MemberStatus.FAILED)
+        alive = self._members.count(MemberStatus.ALIVE) or 1
+        if failed and self._context.rng.random() <= len(failed) / alive:
+            self._context.emit(StartPushPull(self._context.rng.choice(failed).address))
+
+    # ---- serf's messages
+
+    def receive(self, body: bytes) -> None:
+        message = decode_serf(body)
+        if isinstance(message, Relay):
+            self._swim.outlet.send_alone(message.to, [User(message.body)], self._swim.nodes.get(message.name))
+        elif message is not None:
+            queue = self._dispatch(message)
+            if queue is not None:
+                self._broadcast(queue, body)
+
+    def _dispatch(self, message: SerfMessage) -> Broadcasts | None:
+        """Handle a message. Returns the queue to broadcast it in, or None if it isn't new."""
+        match message:
+            case LeaveIntent():
+                return self._intents if self._members.leave_intent(message) else None
+            case JoinIntent():
+                return self._intents if self._members.join_intent(message) else None
+            case UserEvent():
+                return self._events if self._on_event(message) else None
+            case Query():
+                return self.queries.broadcasts if self.queries.on_query(message) else None
+            case Response():
+                self.queries.on_response(message)
+                return None
+
+    def _on_event(self, event: UserEvent) -> bool:
+        self._event_clock.witness(event.ltime)
+        if not self._recent.add(event.ltime, PastEvent(event.name, event.payload), self._event_clock.time):
+            return False
+        self._context.emit(EventReceived(event.name, event.payload))
+        return True
+
+    def _broadcast(self, queue: Broadcasts, message: bytes) -> None:
+        queue.add(message)
+        self._swim.outlet.wake()
+
+    # ---- swim.Delegate, which documents these methods
+
+    def take_broadcasts(self, limit: int, overhead: int) -> list[bytes]:
+        broadcasts: list[bytes] = []
+        transmits = retransmits(self.profile.retransmit_mult, len(self._members))
+        for queue in (self._intents, self.queries.broadcasts, self._events):
+            taken = queue.take(limit, overhead + len(_USER), transmits)
+            limit -= sum(len(body) + overhead + len(_USER) for body in taken)
+            broadcasts += (_USER + body for body in taken)
+        return broadcasts
+
+    def has_broadcasts(self) -> bool:
+        return bool(self._intents or self._events or self.queries.broadcasts)
+
+    def joined(self, node: Node) -> None:
+        self._members.joined(node)
+
+    def left(self, node: Node) -> None:
+        self._members.left(node)
+
+    def updated(self, node: Node) -> None:
+        self._members.updated(node)
+
+    def conflict(self, node: Node, address: Address) -> None:
+        self._conflicts.on_conflict(node, address)
+
+    def answered(self, node: Node, round_trip: int, payload: bytes) -> None:
+        self._coordinate.observe(node.name, round_trip, payload)
+
+    def ack_payload(self) -> bytes:
+        return self._coordinate.payload()
+
+    def local_state(self) -> bytes:
+        return encode_serf(
+            SerfState(
+                self._clock.time,
+                {known.member.name: known.ltime for known in self._members},
+                tuple(known.member.name for known in self._members.of(MemberStatus.LEFT)),
+                self._event_clock.time,
+                tuple(PastEvents(ltime, events) for ltime, events in self._recent),
+                self._query_clock.time,
+            )
+        )
+
+    def merge_state(self, state: bytes) -> None:
+        # Leave messages come first. Otherwise the join times would make them look outdated.
+        remote = decode_as(SerfState, state)
+        for clock, time in (
+            (self._clock, remote.ltime),
+            (self._event_clock, remote.event_ltime),
+            (self._query_clock, remote.query_ltime),
+        ):
+            clock.witness(time - 1)
+        for name in remote.left_members:  # the time isn't sent, but it was after the member joined
+            self._members.leave_intent(LeaveIntent(remote.status_ltimes.get(name, 0) + 1, name))
+        for name, ltime in remote.status_ltimes.items():
+            self._members.join_intent(JoinIntent(ltime, name))
+        for events in remote.events:
+            for event in events.events:
+                self._on_event(UserEvent(events.ltime, event.name, event.payload))
+
+    # ---- state of this node
+
+    def clocks(self) -> Clocks:
+        """Return the clocks. Pass them to the constructor after a restart."""
+        return Clocks(self._clock.time, self._event_clock.time, self._query_clock.time)
+
+    def stats(self) -> dict[str, str]:
+        """Return serf's statistics, all as text."""
+        members = self._members
+        figures = {
+            "members": len(members),
+            "failed": members.count(MemberStatus.FAILED),
+            "left": members.count(MemberStatus.LEFT),
+            "health_score": self._swim.awareness.score,
+            "member_time": self._clock.time,
+            "event_time": self._event_clock.time,
+            "query_time": self._query_clock.time,
+            "intent_queue": len(self._intents),
+            "event_queue": len(self._events),
+            "query_queue": len(self.queries.broadcasts),
+            "coordinate_resets": self._coordinate.resets,
+        }
+        encrypted = "true" if self._keyring is not None else "false"
+        return {name: str(value) for name, value in figures.items()} | {"encrypted": encrypted}

@@ -1,0 +1,153 @@
+"""The known nodes and their protocol versions."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from dkronpy.cluster.gossip.codec.messages import Address, Alive, NodeState, PushPullNode
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.context import Timer
+
+# ---- The nodes that this node knows, including itself, and the order in which it probes them.
+
+MAX_META: Final = 512
+"""The most bytes of metadata that the delegate may add to a node."""
+VERSIONS: Final = 6
+_NO_VERSIONS: Final = bytes(VERSIONS)
+
+
+@dataclass(eq=False, slots=True)
+class Suspicion:
+    """The suspicion that a node has failed, and the nodes that suspect it."""
+
+    since: int
+    expected: int
+    """The number of confirmations that shortens the timeout to `least`."""
+    least: int
+    most: int
+    by: set[str]
+    timer: Timer
+
+    @property
+    def confirmations(self) -> int:
+        return len(self.by) - 1
+
+
+@dataclass(eq=False, slots=True)
+class Move:
+    """A node was reported at a new address. It is pinged at its old address, to see whether it is still there."""
+
+    alive: Alive
+    """The newest Alive message for the new address."""
+    to: Address
+
+
+@dataclass(eq=False, slots=True)
+class Node:
+    """A node as this node knows it. For `versions` see Alive.vsn."""
+
+    name: str
+    address: Address
+    meta: bytes
+    versions: bytes = _NO_VERSIONS
+    incarnation: int = 0
+    state: NodeState = NodeState.DEAD
+    changed: int = 0
+    """When its state last changed."""
+    suspicion: Suspicion | None = field(default=None, repr=False)
+    move: Move | None = field(default=None, repr=False)
+
+    @property
+    def gone(self) -> bool:
+        return self.state in (NodeState.DEAD, NodeState.LEFT)
+
+    @property
+    def protocol_max(self) -> int:
+        return self.versions[1]
+
+
+class Nodes:
+    """All nodes, by name and in random order."""
+
+    def __init__(self, rng: random.Random) -> None:
+        self._rng = rng
+        self._by_name: dict[str, Node] = {}
+        self._order: list[Node] = []
+        self._probed = 0
+        """How many nodes in `_order` were probed in this round."""
+
+    def __len__(self) -> int:
+        return len(self._order)
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(self._order)
+
+    def get(self, name: str) -> Node | None:
+        return self._by_name.get(name)
+
+    def __getitem__(self, name: str) -> Node:
+        return self._by_name[name]
+
+    def add(self, node: Node) -> None:
+        """Add a node at a random position, so that not all nodes probe a new one last."""
+        self._by_name[node.name] = node
+        place = self._rng.randrange(len(self._order) + 1)
+        self._order.append(node)
+        self._order[place], self._order[-1] = self._order[-1], self._order[place]
+
+    def some(self, count: int, accept: Callable[[Node], bool]) -> list[Node]:
+        """Return up to `count` random nodes that `accept` allows. May miss a few if most are rejected."""
+        picked: dict[Node, None] = {}
+        for _ in range(3 * len(self._order)):
+            if len(picked) == count:
+                break
+            node = self._order[int(self._rng.random() * len(self._order))]
+            if accept(node):
+                picked[node] = None
+        return list(picked)
+
+    def next(self, accept: Callable[[Node], bool], keep: Callable[[Node], bool]) -> Node | None:
+        """Return the next node to probe. Each round visits every node, in a new order. Between rounds, forget nodes for
+        which `keep` is false."""
+        for _ in range(len(self._order) + 1):
+            if self._probed >= len(self._order):
+                self._order = [node for node in self._order if keep(node)]
+                self._by_name = {node.name: node for node in self._order}
+                self._rng.shuffle(self._order)
+                self._probed = 0
+            node = self._order[self._probed]
+            self._probed += 1
+            if accept(node):
+                return node
+        return None
+
+
+# ---- Protocol versions. Every node announces its minimum, maximum and current version, both of memberlist's and of
+# serf's protocol. All nodes of a cluster must support the current version of every other node.
+
+MEMBERLIST: Final = (1, 5, 2)
+"""Minimum, maximum and current version. The current one is 2, as in every memberlist, so older ones can take part."""
+
+_PROTOCOLS: Final = {"memberlist": 0, "serf": 3}
+"""The position of each protocol's three numbers."""
+
+
+def check_versions(remote: Iterable[PushPullNode], local: Iterable[Node]) -> None:
+    """Raise CodecError with the name of a node whose version another node doesn't support. Ignores dead nodes and nodes
+    with unknown versions."""
+    current = {node.name: node.vsn for node in remote if node.state == NodeState.ALIVE and node.vsn}
+    for node in local:
+        if node.state is NodeState.ALIVE and any(node.versions):
+            current.setdefault(node.name, node.versions)
+    for protocol, at in _PROTOCOLS.items():
+        least = max((versions[at] for versions in current.values()), default=0)
+        greatest = min((versions[at + 1] for versions in current.values()), default=255)
+        for name, versions in current.items():
+            if not least <= versions[at + 2] <= greatest:
+                raise CodecError(
+                    f"{name} uses version {versions[at + 2]} of {protocol}'s protocol, "
+                    f"but all nodes support only {least} to {greatest}"
+                )

@@ -1,0 +1,270 @@
+"""Detects failed nodes."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from dkronpy.cluster.gossip.codec.messages import (
+    Ack,
+    Address,
+    IndirectPing,
+    Nack,
+    NodeState,
+    Ping,
+    Suspect,
+    ip_bytes,
+    ip_text,
+)
+from dkronpy.cluster.gossip.context import Context, StreamPing, Timer
+from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
+from dkronpy.cluster.gossip.swim.outlet import Outlet
+
+log = logging.getLogger(__name__)
+
+# ---- Lifeguard's local health awareness: a node that misses answers or is suspected doubts itself before it suspects
+# others.
+
+
+class Awareness:
+    """A health score. 0 is healthy. An unhealthy node waits up to `limit` times longer."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+        self.score = 0
+
+    def change(self, delta: int) -> None:
+        """Change the score. A positive `delta` means less healthy."""
+        self.score = min(max(self.score + delta, 0), self._limit - 1)
+
+    def scaled(self, time: int) -> int:
+        """Extend a time according to the score."""
+        return time * (self.score + 1)
+
+
+# ---- Probes one node after the other, with a ping, then through other nodes and over TCP. Also answers such pings.
+
+_STREAM_PING_SINCE: Final = 3
+_NACK_SINCE: Final = 4
+"""The first memberlist protocols with these messages."""
+_MAX_RELAYED: Final = 1024
+"""The most unanswered pings on behalf of other nodes."""
+_SEQUENCE: Final = 1 << 32
+
+
+@dataclass(eq=False, slots=True)
+class _Probe:
+    node: Node
+    ping: Ping
+    sent: int
+    interval: int
+    """The time for any answer to arrive."""
+    timer: Timer
+    nacks_expected: int = 0
+    nacks: int = 0
+    answered_by_stream: bool = False
+
+
+@dataclass(eq=False, slots=True)
+class _Relayed:
+    """A ping on behalf of another node, which gets the result."""
+
+    asked: IndirectPing
+    to: Address
+    timer: Timer
+
+
+class Prober:
+    """Finds out which nodes answer. Calls `suspect` with a node that doesn't. Calls `answered` with a node that answers
+    directly, the round trip (ns), and the delegate's payload of the answer."""
+
+    def __init__(
+        self,
+        context: Context,
+        profile: Profile,
+        nodes: Nodes,
+        outlet: Outlet,
+        awareness: Awareness,
+        me: Node,
+        *,
+        suspect: Callable[[Node], None],
+        answered: Callable[[Node, int, bytes], None],
+        payload: Callable[[], bytes],
+    ) -> None:
+        self._context = context
+        self._profile = profile
+        self._nodes = nodes
+        self._outlet = outlet
+        self._awareness = awareness
+        self._me = me
+        self._suspect = suspect
+        self._answered = answered
+        self._payload = payload
+        self._probe: _Probe | None = None
+        self._relayed: dict[int, _Relayed] = {}
+        self._checks: dict[int, Callable[[], None]] = {}
+        """Callbacks for answers, by sequence number."""
+        self._sequence = context.rng.randrange(_SEQUENCE)  # makes answers hard to forge
+
+    def start(self) -> None:
+        """Start to probe, after a random delay."""
+        self._context.after(self._context.rng.randrange(self._profile.probe_interval), self._next)
+
+    # ---- asking
+
+    def _next(self) -> None:
+        node = self._nodes.next(
+            lambda node: node is not self._me and not node.gone,
+            lambda node: not node.gone or self._context.now - node.changed <= self._profile.gossip_to_the_dead,
+        )
+        if node is None:
+            self._context.after(self._profile.probe_interval, self._next)
+            return
+        ping = self._ping(node)
+        timer = self._context.after(self._profile.probe_timeout, self._ask_others)
+        interval = self._awareness.scaled(self._profile.probe_interval)
+        self._probe = _Probe(node, ping, self._context.now, interval, timer)
+        if node.state is NodeState.ALIVE:
+            self._outlet.send(node.address, ping, node)
+        else:  # tell it about the suspicion, so that it can refute at once
+            suspicion = Suspect(node.incarnation, node.name, self._me.name)
+            self._outlet.send_alone(node.address, [ping, suspicion], node)
+
+    def check(self, node: Node, checked: Callable[..., None]) -> None:
+        """Ping a node over UDP and TCP outside the regular rounds. Calls `checked` once, with the result."""
+        ping = self._ping(node)
+        interval = self._profile.probe_interval
+
+        def done(*, there: bool) -> None:
+            del self._checks[ping.seq_no]
+            timer.cancel()
+            checked(there=there)
+
+        timer = self._context.after(interval, lambda: done(there=False))
+        self._checks[ping.seq_no] = lambda: done(there=True)
+        self._outlet.send(node.address, ping, node)
+        self._context.emit(StreamPing(node.address, ping, self._context.now + interval))
+
+    def _ping(self, node: Node) -> Ping:
+        me = self._me
+        return Ping(self._sequence_number(), node.name, ip_bytes(me.address.host), me.address.port, me.name)
+
+    def _sequence_number(self) -> int:
+        self._sequence = (self._sequence + 1) % _SEQUENCE
+        return self._sequence
+
+    def _ask_others(self) -> None:
+        probe = self._probe
+        assert probe is not None
+        node = probe.node
+        peers = self._nodes.some(
+            self._profile.indirect_checks,
+            lambda peer: peer is not self._me and peer is not node and peer.state is NodeState.ALIVE,
+        )
+        for peer in peers:
+            nack = peer.protocol_max >= _NACK_SINCE
+            probe.nacks_expected += nack
+            message = IndirectPing(
+                probe.ping.seq_no,
+                ip_bytes(node.address.host),
+                node.address.port,
+                node.name,
+                nack,
+                probe.ping.source_addr,
+                probe.ping.source_port,
+                probe.ping.source_node,
+            )
+            self._outlet.send(peer.address, message, peer)
+        # A late timer means that this node is overloaded or was suspended. Others may be, too, so they get more time.
+        late = self._context.now - probe.sent - self._profile.probe_timeout
+        deadline = probe.sent + probe.interval + late + min(late, probe.interval)
+        if node.protocol_max >= _STREAM_PING_SINCE:
+            self._context.emit(StreamPing(node.address, probe.ping, deadline))
+        probe.timer = self._context.after(deadline - self._context.now, self._give_up)
+
+    def _give_up(self) -> None:
+        probe = self._probe
+        assert probe is not None
+        self._finish(probe)
+        if probe.answered_by_stream:
+            log.warning("%s answers over TCP but not over UDP: does a firewall block UDP?", probe.node.name)
+            self._awareness.change(-1)
+            return
+        missing = probe.nacks_expected - probe.nacks
+        self._awareness.change(max(missing, 0) if probe.nacks_expected else 1)
+        if self._nodes.get(probe.node.name) is probe.node:
+            self._suspect(probe.node)
+
+    def _finish(self, probe: _Probe) -> None:
+        probe.timer.cancel()
+        self._probe = None
+        self._context.after(max(0, probe.sent + self._profile.probe_interval - self._context.now), self._next)
+
+    # ---- answers to this node's pings
+
+    def on_ack(self, ack: Ack) -> None:
+        """Handle an answer to a ping, which may have been on behalf of another node."""
+        probe = self._probe
+        if probe is not None and ack.seq_no == probe.ping.seq_no:
+            round_trip = self._context.now - probe.sent
+            self._finish(probe)
+            self._awareness.change(-1)
+            if round_trip <= self._profile.probe_timeout:
+                self._answered(probe.node, round_trip, ack.payload)
+            return
+        if (seen := self._checks.get(ack.seq_no)) is not None:
+            seen()
+            return
+        relayed = self._relayed.pop(ack.seq_no, None)
+        if relayed is not None:
+            relayed.timer.cancel()
+            self._outlet.send(relayed.to, Ack(relayed.asked.seq_no))
+
+    def on_nack(self, nack: Nack) -> None:
+        """Note that a helping node is reachable, but got no answer from the probed node either."""
+        if self._probe is not None and nack.seq_no == self._probe.ping.seq_no:
+            self._probe.nacks += 1
+
+    def on_stream_ack(self, seq_no: int) -> None:
+        """Note an answer over TCP. An answer over UDP may still arrive."""
+        if self._probe is not None and seq_no == self._probe.ping.seq_no:
+            self._probe.answered_by_stream = True
+        elif (seen := self._checks.get(seq_no)) is not None:
+            seen()
+
+    # ---- pings of other nodes
+
+    def on_ping(self, ping: Ping, sender: Address) -> None:
+        """Answer if the ping is for this node."""
+        if ping.node not in ("", self._me.name):
+            log.debug("a ping from %s is for %s", sender, ping.node)
+            return
+        self._outlet.send(_source(ping, sender), Ack(ping.seq_no, self._payload()), self._nodes.get(ping.source_node))
+
+    def on_indirect_ping(self, asked: IndirectPing, sender: Address) -> None:
+        """Ping another node on behalf of the sender."""
+        if len(self._relayed) >= _MAX_RELAYED:
+            log.warning("ignored an indirect ping from %s: there are too many", sender)
+            return
+        target, asker = Address(ip_text(asked.target), asked.port or self._me.address.port), _source(asked, sender)
+        ping = Ping(
+            self._sequence_number(), asked.node, ip_bytes(self._me.address.host), self._me.address.port, self._me.name
+        )
+        timer = self._context.after(self._profile.probe_timeout, lambda: self._unanswered(ping.seq_no))
+        self._relayed[ping.seq_no] = _Relayed(asked, asker, timer)
+        self._outlet.send(target, ping, self._nodes.get(asked.node))
+
+    def _unanswered(self, seq_no: int) -> None:
+        relayed = self._relayed.pop(seq_no)
+        if relayed.asked.nack:
+            self._outlet.send(relayed.to, Nack(relayed.asked.seq_no))
+
+
+def _source(ping: Ping | IndirectPing, sender: Address) -> Address:
+    """Return the address for the answer: the one in the message, or else the sender's."""
+    if ping.source_addr and ping.source_port:
+        return Address(ip_text(ping.source_addr), ping.source_port)
+    return sender

@@ -1,0 +1,410 @@
+"""The membership protocol: handles what other nodes report, and reports this node's own findings."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import Final, Protocol
+
+import msgspec
+
+from dkronpy.cluster.gossip.codec.framing import MAX_NODES, PushPull
+from dkronpy.cluster.gossip.codec.messages import (
+    Ack,
+    Address,
+    Alive,
+    Dead,
+    IndirectPing,
+    Message,
+    Nack,
+    NodeState,
+    Ping,
+    PushPullNode,
+    Suspect,
+    User,
+    ip_bytes,
+    ip_text,
+)
+from dkronpy.cluster.gossip.codec.msgpack import CodecError
+from dkronpy.cluster.gossip.context import Context, StartPushPull
+from dkronpy.cluster.gossip.profile import Profile
+from dkronpy.cluster.gossip.swim.nodes import MAX_META, VERSIONS, Move, Node, Nodes, Suspicion, check_versions
+from dkronpy.cluster.gossip.swim.outlet import (
+    BroadcastSource,
+    Outlet,
+    push_pull_interval,
+    suspicion_left,
+    suspicion_timeout,
+)
+from dkronpy.cluster.gossip.swim.probing import Awareness, Prober
+
+log = logging.getLogger(__name__)
+
+_LAST_INCARNATION: Final = (1 << 32) - 1
+_STATES: Final = frozenset(NodeState)
+
+
+class Delegate(BroadcastSource, Protocol):
+    """The layer on top of SWIM. It learns about nodes, and adds its own data to messages."""
+
+    def joined(self, node: Node) -> None:
+        """A node has joined or rejoined."""
+        ...
+
+    def left(self, node: Node) -> None:
+        """A node has died or left."""
+        ...
+
+    def updated(self, node: Node) -> None:
+        """A node has changed its metadata or address."""
+        ...
+
+    def conflict(self, node: Node, address: Address) -> None:
+        """A node at another address uses the same name."""
+        ...
+
+    def answered(self, node: Node, round_trip: int, payload: bytes) -> None:
+        """A node answered a ping after `round_trip` ns, with its `ack_payload`."""
+        ...
+
+    def ack_payload(self) -> bytes:
+        """Return the payload for answers to pings."""
+        ...
+
+    def receive(self, body: bytes) -> None:
+        """Handle a message of this layer. Raises CodecError."""
+        ...
+
+    def local_state(self) -> bytes:
+        """Return the state to add to a push/pull."""
+        ...
+
+    def merge_state(self, state: bytes) -> None:
+        """Merge the other side's state. Raises CodecError."""
+        ...
+
+
+class Swim:
+    """One node's view of the cluster. It acts only through its context."""
+
+    def __init__(
+        self,
+        context: Context,
+        profile: Profile,
+        delegate: Delegate,
+        *,
+        name: str,
+        address: Address,
+        versions: bytes,
+        meta: bytes,
+        encrypted: Callable[[], bool],
+    ) -> None:
+        self._context = context
+        self._profile = profile
+        self._delegate = delegate
+        self.nodes = Nodes(context.rng)
+        self.me = Node(name, address, meta, versions)
+        self.awareness = Awareness(profile.awareness_max)
+        self.outlet = Outlet(context, profile, self.nodes, name, delegate, encrypted)
+        self._prober = Prober(
+            context,
+            profile,
+            self.nodes,
+            self.outlet,
+            self.awareness,
+            self.me,
+            suspect=lambda node: self._suspect(Suspect(node.incarnation, node.name, name)),
+            answered=delegate.answered,
+            payload=delegate.ack_payload,
+        )
+        self._leaving = False
+        self._elsewhere: Address | None = None
+        """Another address under which this node was reported."""
+
+    def start(self) -> None:
+        """Announce this node, and start to probe the others."""
+        self.nodes.add(self.me)
+        self.announce()
+        self._delegate.joined(self.me)
+        self._prober.start()
+        self._context.after(self._context.rng.randrange(self._profile.push_pull_interval), self._push_pull)
+
+    def set_meta(self, meta: bytes) -> None:
+        """Change this node's metadata, at most MAX_META bytes, and tell the others."""
+        self.me.meta = meta
+        self.announce()
+        self._delegate.updated(self.me)
+
+    def leave(self, done: Callable[[], None]) -> None:
+        """Tell the others that this node is leaving. Calls `done` once that is sent, or if there are no others."""
+        self._leaving = True
+        gone = Dead(self.me.incarnation, self.me.name, self.me.name)
+        self.me.state, self.me.changed = NodeState.LEFT, self._context.now
+        self._delegate.left(self.me)
+        if self.others_alive():
+            self.outlet.broadcast(gone, self.me.name, done)
+        else:
+            done()
+
+    def stop(self) -> None:
+        """Tell the others that this node is dead. As the message names no sender, they take it for failed, not for
+        left. Each of them gets it at once, because the process may end before the next round of gossip."""
+        self._leaving = True
+        dead = Dead(self.me.incarnation, self.me.name, "")
+        self.outlet.broadcast(dead, self.me.name)
+        for node in self.nodes:
+            if not node.gone and node is not self.me:
+                self.outlet.send_alone(node.address, [dead], node)
+
+    def others_alive(self) -> bool:
+        """Whether any other node is alive."""
+        return any(not node.gone and node is not self.me for node in self.nodes)
+
+    # ---- messages
+
+    def receive(self, message: Message, sender: Address) -> None:
+        """Handle a message from a datagram. Raises CodecError if it is invalid."""
+        match message:  # the most frequent first
+            case Alive():
+                self._alive(message, self._checked(message))
+            case User():
+                self._delegate.receive(message.body)
+            case Ping():
+                self._prober.on_ping(message, sender)
+            case IndirectPing():
+                self._prober.on_indirect_ping(message, sender)
+            case Ack():
+                self._prober.on_ack(message)
+            case Nack():
+                self._prober.on_nack(message)
+            case Suspect():
+                self._suspect(message)
+            case Dead():
+                self._dead(message)
+
+    def on_stream_ack(self, seq_no: int) -> None:
+        """Handle an answer to a ping over TCP."""
+        self._prober.on_stream_ack(seq_no)
+
+    # ---- push/pull
+
+    def state(self, *, join: bool) -> PushPull:
+        """Return this node's state for a push/pull."""
+        nodes = [
+            PushPullNode(
+                node.name,
+                ip_bytes(node.address.host),
+                node.address.port,
+                node.meta,
+                node.incarnation,
+                node.state,
+                node.versions,
+            )
+            for node in self.nodes
+        ]
+        return PushPull(nodes, self._delegate.local_state(), join)
+
+    def merge(self, remote: PushPull) -> None:
+        """Merge the other side's state. Raises CodecError, and merges nothing, if it is invalid or if some node doesn't
+        support the protocol version of another."""
+        received: list[tuple[PushPullNode, Alive, Address]] = []
+        for node in remote.nodes:
+            if node.state not in _STATES:
+                raise CodecError(f"{node.name} is in the unknown state {node.state}")
+            alive = Alive(node.incarnation, node.name, node.addr, node.port, node.meta, node.vsn)
+            received.append((node, alive, self._checked(alive)))
+        check_versions(remote.nodes, self.nodes)
+        for node, alive, address in received:
+            match node.state:
+                case NodeState.ALIVE:
+                    self._alive(alive, address)
+                case NodeState.LEFT:
+                    self._dead(Dead(node.incarnation, node.name, node.name))
+                case _:  # a dead node, too, gets a chance to refute
+                    self._suspect(Suspect(node.incarnation, node.name, self.me.name))
+        if remote.user_state:
+            self._delegate.merge_state(remote.user_state)
+
+    def _push_pull(self) -> None:
+        for node in self.nodes.some(1, lambda node: node is not self.me and node.state is NodeState.ALIVE):
+            self._context.emit(StartPushPull(node.address))
+        interval = push_pull_interval(self._profile.push_pull_interval, len(self.nodes))
+        self._context.after(interval, self._push_pull)
+
+    # ---- nodes
+
+    def _checked(self, alive: Alive) -> Address:
+        """Check a message, and return the node's address. Raises CodecError."""
+        if not alive.node:
+            raise CodecError("a node has no name")
+        if len(alive.meta) > MAX_META:
+            raise CodecError(f"{alive.node} has {len(alive.meta)} bytes of tags, more than {MAX_META}")
+        if alive.vsn:
+            if len(alive.vsn) < VERSIONS:
+                raise CodecError(f"{alive.node} sent incomplete protocol versions")
+            least, greatest = alive.vsn[0], alive.vsn[1]
+            if not 0 < least <= greatest:
+                raise CodecError(f"{alive.node} supports the impossible versions {least} to {greatest}")
+        return Address(ip_text(alive.addr), alive.port or self.me.address.port)
+
+    def _alive(self, alive: Alive, address: Address) -> None:
+        if alive.node == self.me.name:
+            self._alive_self(alive, address)
+            return
+        node = self.nodes.get(alive.node)
+        if node is None:
+            if len(self.nodes) >= MAX_NODES:
+                log.warning("ignored %s: there are too many nodes", alive.node)
+                return
+            node = Node(alive.node, address, alive.meta)
+            self.nodes.add(node)
+            self._accept_alive(node, alive, address, fresh=True)
+        elif node.address != address and not self._may_move(node):
+            self._check_old_address(node, Move(alive, address))
+        elif node.address != address or alive.incarnation > node.incarnation:
+            self._accept_alive(node, alive, address)
+
+    def _accept_alive(self, node: Node, alive: Alive, address: Address, *, fresh: bool = False) -> None:
+        if address != node.address:
+            log.info("%s moved from %s to %s", node.name, node.address, address)
+        self._clear_suspicion(node)
+        self.outlet.broadcast(alive, node.name)
+        was, before = node.state, (node.meta, node.address)
+        if alive.vsn:
+            node.versions = alive.vsn[:VERSIONS]
+        node.incarnation, node.meta, node.address = alive.incarnation, alive.meta, address
+        if was is not NodeState.ALIVE:
+            node.state, node.changed = NodeState.ALIVE, self._context.now
+        if fresh or was in (NodeState.DEAD, NodeState.LEFT):
+            self._delegate.joined(node)
+        elif before != (node.meta, node.address):
+            self._delegate.updated(node)
+
+    def _may_move(self, node: Node) -> bool:
+        """Whether another address may take the node's name."""
+        if node.state is NodeState.LEFT:
+            return True
+        return node.state is NodeState.DEAD and self._context.now - node.changed > self._profile.reclaim_after
+
+    def _check_old_address(self, node: Node, move: Move) -> None:
+        """Find out whether a node has moved. After a restart at a new address, others still consider it alive at the
+        old one for a while. If it doesn't answer there, it has moved. If it does, two nodes have the same name."""
+        if node.move is not None:
+            if move.alive.incarnation > node.move.alive.incarnation:
+                node.move = move
+            return
+        node.move = move
+
+        def checked(*, there: bool) -> None:
+            move, node.move = node.move, None
+            if move is None or self.nodes.get(node.name) is not node or node.address == move.to:
+                return
+            if not there:  # must be newer than all messages about the old address
+                newer = max(move.alive.incarnation, min(node.incarnation + 1, _LAST_INCARNATION))
+                self._accept_alive(node, msgspec.structs.replace(move.alive, incarnation=newer), move.to)
+            elif move.alive.incarnation > node.incarnation:
+                self._delegate.conflict(node, move.to)
+
+        self._prober.check(node, checked)
+
+    def _alive_self(self, alive: Alive, address: Address) -> None:
+        me = self.me
+        if self._leaving:
+            return
+        if alive.incarnation < me.incarnation:
+            return
+        if address != me.address:
+            if address != self._elsewhere:  # probably this node itself before its restart: announce a newer incarnation
+                self._elsewhere, me.incarnation = address, alive.incarnation
+                self.announce()
+            self._delegate.conflict(me, address)
+            return
+        same = alive.meta == me.meta and alive.vsn == me.versions
+        if alive.incarnation > me.incarnation or not same:  # a message from before the restart
+            self._refute(alive.incarnation)
+
+    def _suspect(self, suspect: Suspect) -> None:
+        node = self.nodes.get(suspect.node)
+        if node is None or suspect.incarnation < node.incarnation:
+            return
+        if node.suspicion is not None:
+            self._confirm(node, node.suspicion, suspect)
+        elif node.state is not NodeState.ALIVE:
+            return
+        elif node is self.me:
+            self._refute(suspect.incarnation)
+        else:
+            self.outlet.broadcast(suspect, node.name)
+            node.incarnation = suspect.incarnation
+            node.state, node.changed = NodeState.SUSPECT, self._context.now
+            self._start_suspicion(node, suspect.from_)
+
+    def _start_suspicion(self, node: Node, by: str) -> None:
+        """Give the node time to refute: `most`, or `least` if there are too few nodes to confirm the suspicion."""
+        count = len(self.nodes)
+        expected = self._profile.suspicion_mult - 2
+        if count - 2 < expected:  # not counting this node and the suspected one
+            expected = 0
+        least = suspicion_timeout(self._profile.suspicion_mult, count, self._profile.probe_interval)
+        most = self._profile.suspicion_max_mult * least
+        timer = self._context.after(most if expected else least, lambda: self._not_refuted(node))
+        node.suspicion = Suspicion(self._context.now, expected, least, most, {by}, timer)
+        log.info("%s suspects %s", by, node.name)
+
+    def _confirm(self, node: Node, suspicion: Suspicion, suspect: Suspect) -> None:
+        if suspicion.confirmations >= suspicion.expected or suspect.from_ in suspicion.by:
+            return
+        suspicion.by.add(suspect.from_)
+        self.outlet.broadcast(suspect, node.name)
+        left = suspicion_left(
+            suspicion.confirmations,
+            suspicion.expected,
+            self._context.now - suspicion.since,
+            suspicion.least,
+            suspicion.most,
+        )
+        suspicion.timer.cancel()
+        suspicion.timer = self._context.after(max(left, 0), lambda: self._not_refuted(node))
+
+    def _not_refuted(self, node: Node) -> None:
+        self._dead(Dead(node.incarnation, node.name, self.me.name))
+
+    def _clear_suspicion(self, node: Node) -> None:
+        if node.suspicion is not None:
+            node.suspicion.timer.cancel()
+            node.suspicion = None
+
+    def _dead(self, dead: Dead) -> None:
+        node = self.nodes.get(dead.node)
+        if node is None or dead.incarnation < node.incarnation:
+            return
+        if node is self.me:
+            if not self._leaving:
+                self._refute(dead.incarnation)
+            return
+        self._clear_suspicion(node)
+        if node.gone:
+            return
+        self.outlet.broadcast(dead, node.name)
+        node.incarnation = dead.incarnation
+        node.state = NodeState.LEFT if dead.from_ == dead.node else NodeState.DEAD
+        node.changed = self._context.now
+        self._delegate.left(node)
+
+    def _refute(self, accused: int) -> None:
+        """Announce that this node is alive, with a newer incarnation. Its health score gets worse, because others
+        missed its answers."""
+        self.me.incarnation = max(self.me.incarnation, accused)
+        self.awareness.change(1)
+        self.announce()
+
+    def announce(self) -> None:
+        """Announce that this node is alive, with a new incarnation, unless it has said that it is going."""
+        if self._leaving:
+            return
+        me = self.me
+        me.state = NodeState.ALIVE
+        me.incarnation = min(me.incarnation + 1, _LAST_INCARNATION)
+        self.outlet.broadcast(
+            Alive(me.incarnation, me.name, ip_bytes(me.address.host), me.address.port, me.meta, me.versions), me.name
+        )

@@ -1,0 +1,199 @@
+"""Keeps the board in line with the store: loads it for a new leader, then passes on what users write."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+
+from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.runs.execution import parse_execution_id
+from dkronpy.core.planner.board import Board, Snapshot
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.storage.catalog.mirror import Change, Mirror
+from dkronpy.storage.catalog.writers.jobs import Jobs
+
+GAP: Final = "the watch of the store was interrupted for so long that edits are missing"
+_SLICE: Final = 250
+"""Jobs that are loaded before other tasks get a turn."""
+
+
+async def load_board(resources: Resources, epoch: int) -> Board:
+    """Load the board from the mirror. Subscribe to the mirror before anything else is awaited. Raises Deposed.
+
+    100,000 jobs take seconds. Other tasks get turns meanwhile: the other servers would replace a silent leader, and
+    then the next one, without end."""
+    mirror, holder = resources.mirror, resources.holder
+    edits = await unadopted_edits(mirror, resources.catalog.jobs)
+    now, gaps, later = resources.now(), mirror.gaps, list[Change]()
+    content = snapshot(mirror, edits, now)
+    if held := bool(holder.reason):
+        content = _without_fires(content)
+    board = Board(content, epoch=epoch, rng=resources.rng, now=now, in_steps=True)
+    unsubscribe = mirror.subscribe(later.extend)
+    try:
+        for number, _ in enumerate(board.loading, 1):
+            if number % _SLICE == 0:
+                await asyncio.sleep(0)
+    finally:
+        unsubscribe()
+    if mirror.gaps != gaps:
+        raise Deposed(GAP)
+    holder.attach(board, held=held)
+    for change in later:
+        apply_change(board, change, held=bool(holder.reason))
+    return board
+
+
+def apply_change(board: Board, change: Change, *, held: bool) -> bool:
+    """Pass a change in the store to the board. Return whether the leader may have something to do. With `held`,
+    nothing may start at a time."""
+    inbox, name, new = board.inbox, change.name, change.new
+    match change.kind:
+        case "edits":
+            inbox.edits.append((name, _unscheduled_edit(new) if held else new))
+        case "jobs" | "activity" | "runs":  # most changes
+            return False
+        case "states":
+            if new is None or new.adopted:  # the leader's own writes have a revision
+                return False
+            inbox.states.append((name, new))
+        case "triggers" if new is not None and not (held and new.planned):
+            inbox.triggers.append((name, int(change.key), new))
+        case "kills" if new is not None:
+            inbox.kills.append(((name, *parse_execution_id(change.key)), new.by))
+        case "hostreports" if new is not None:
+            inbox.reports.append((name, change.key, new))
+        case "imported" if new is not None:
+            board.imported[name] = new
+        case "backfills":
+            inbox.backfills.append((name, new))
+        case "pause":
+            board.pause = new
+        case "settings":
+            board.env = {} if new is None else new.env
+        case "groups":
+            board.queue.limit(unquote(name), None if new is None else new.max)
+        case "calendars" if new is not None:
+            board.exclusions = Exclusions({**board.exclusions.records, name: new})
+        case "timezone":
+            return True
+        case _:
+            return False
+    return True
+
+
+async def unadopted_edits(mirror: Mirror, jobs: Jobs) -> dict[str, Sequence[Edit]]:
+    """Return the edits of every job that has changed since its adoption, up to what the mirror shows.
+
+    The edits of a job are read once, and later ones come from the mirror's watch. So this ends even if jobs are edited
+    all the time. Take the snapshot before anything else is awaited, or newer edits are missing."""
+    by_job: dict[str, list[Edit]] = {}
+    gaps = mirror.gaps
+
+    def changed(changes: Sequence[Change]) -> None:
+        for change in changes:
+            if change.kind == "edits" and change.name in by_job:
+                _add(by_job[change.name], change.new)
+
+    unsubscribe = mirror.subscribe(changed)
+    try:
+        while True:
+            if mirror.gaps != gaps:
+                gaps = mirror.gaps
+                by_job.clear()
+            missing = _missing(mirror, by_job)
+            if not missing:
+                return {name: edits for name, edits in by_job.items() if edits}
+            for name in missing:
+                later: list[Edit] = []
+                by_job[name] = later
+                edits = [edit for edit in await jobs.edits(name) if edit.since >= _adopted(mirror, name)]
+                for edit in later:
+                    _add(edits, edit)
+                by_job[name] = edits
+    finally:
+        unsubscribe()
+
+
+def _missing(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
+    """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
+    missing: list[str] = []
+    for name, definition in mirror.jobs.items():
+        job, state = definition.value, mirror.states.get(name)
+        if job.since == (0 if state is None else state.value.adopted):
+            continue
+        edits = by_job.get(name)
+        if edits and edits[-1].since >= job.since:
+            continue
+        if state is None and job.since == job.created:
+            by_job[name] = [Edit(job.since, job=job)]
+        else:
+            missing.append(name)
+    missing.extend(name for name in mirror.states if name not in mirror.jobs and name not in by_job)
+    return missing
+
+
+def _add(edits: list[Edit], edit: Edit) -> None:
+    if not edits or edit.since > edits[-1].since:
+        edits.append(edit)
+
+
+def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snapshot:
+    """Return the mirror's content as a board needs it. In a store without a cursor, scheduling begins now (ns)."""
+    return Snapshot(
+        jobs={name: job.value for name, job in mirror.jobs.items()},
+        states={name: state.value for name, state in mirror.states.items()},
+        executions=[execution.value for runs in mirror.executions.values() for execution in runs.values()],
+        triggers={key: trigger.value for key, trigger in mirror.triggers.items()},
+        kills={key: kill.value.by for key, kill in mirror.kills.items()},
+        edits=edits,
+        cursor=Cursor(now) if mirror.cursor is None else mirror.cursor.value,
+        calendars={name: calendar.value for name, calendar in mirror.calendars.items()},
+        pause=None if mirror.pause is None else mirror.pause.value,
+        env={} if mirror.settings is None else mirror.settings.value.env,
+        backfills={name: backfill.value for name, backfill in mirror.backfills.items()},
+        dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
+        imported={name: runs.value for name, runs in mirror.imported.items()},
+        reports={run: report.value for run, report in mirror.host_reports.items()},
+        node_limits=mirror.node_limits,
+        reports_sent=frozenset(
+            record.value.executions[place].key
+            for record in mirror.run_records.values()
+            for place in record.value.reports_sent
+        ),
+        limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
+    )
+
+
+def _adopted(mirror: Mirror, name: str) -> int:
+    state = mirror.states.get(name)
+    return 0 if state is None else state.value.adopted
+
+
+# ---- What the board gets during a hold.
+
+
+def _without_fires(snapshot: Snapshot) -> Snapshot:
+    """Return the store's content without anything that starts at a time."""
+    return msgspec.structs.replace(
+        snapshot,
+        jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
+        edits={name: [_unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
+        triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.planned},
+    )
+
+
+def _unscheduled_edit(edit: Edit) -> Edit:
+    return edit if edit.job is None else msgspec.structs.replace(edit, job=_unscheduled(edit.job))
+
+
+def _unscheduled(job: Job) -> Job:
+    """A dependent job stays enabled, so that a chain that has begun here ends here."""
+    return job if job.parents else msgspec.structs.replace(job, disabled=True)

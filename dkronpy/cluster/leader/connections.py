@@ -1,0 +1,251 @@
+"""Follows the members: connects to each, and notes its executors."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
+
+from aiohttp import ClientError
+from msgspec.structs import replace
+
+from dkronpy.cluster.election.claims import Outdated
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.sessions import NodeClocks, Session, Sessions
+from dkronpy.cluster.node.leader_session import HEARTBEAT, KIND, PATH
+from dkronpy.cluster.node.node import Node, StaleEpoch
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse, greet
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.order import Attach, Stale, ToLeader, ToNode
+from dkronpy.core.model.nodes.store_id import StoreId
+from dkronpy.core.options.options import Description
+from dkronpy.core.planner.placement.targeting import EXPECTED
+from dkronpy.storage.store.contract import StoreError
+
+log = logging.getLogger(__name__)
+
+# ---- Keeps the store's descriptions of executors in line with the packages on the nodes.
+
+INTERVAL: Final = 1.0
+"""Seconds between two looks at what the nodes have."""
+LOOKS: Final = 60
+"""After this many looks, descriptions that nobody needs are deleted. By then, a new leader has met all nodes."""
+
+Offers = Mapping[str, Sequence[Description]]
+"""By node: the executors of its packages."""
+
+
+class ExecutorKeeper:
+    """`offers` always has those of the nodes in session."""
+
+    def __init__(self, resources: Resources, offers: Offers) -> None:
+        self._offers = offers
+        self._mirror = resources.mirror
+        self._members = resources.members
+        self._executors = resources.catalog.executors
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        while True:
+            for _ in range(LOOKS):
+                await asyncio.sleep(INTERVAL)
+                await self._write(
+                    {description.name: description for description in news(self._stored, self._offers, self._members())}
+                )
+            used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
+            await self._write(dict.fromkeys(self._stored.keys() - used - offered(self._offers, self._members())))
+
+    @property
+    def _stored(self) -> dict[str, Description]:
+        return {name: description.value for name, description in self._mirror.executors.items()}
+
+    async def _write(self, changes: Mapping[str, Description | None]) -> None:
+        for name, description in changes.items():
+            try:
+                await self._executors.put(name, description)
+            except StoreError as error:
+                log.warning("the servers don't know of a change of the executor %s yet: %s", name, error)
+
+
+def news(stored: Mapping[str, Description], offers: Offers, members: Sequence[Member]) -> Iterator[Description]:
+    """Yield the descriptions that the store lacks.
+
+    If nodes have different versions of a package, the store keeps the description that it has. So a new option can be
+    used once all nodes know it."""
+    by_name: dict[str, list[Description]] = {}
+    for node in sorted(offers):
+        for description in offers[node]:
+            by_name.setdefault(description.name, []).append(description)
+    for name, versions in by_name.items():
+        if name not in stored or (stored[name] not in versions and not _awaited(name, offers, members)):
+            yield versions[0]
+
+
+def _awaited(name: str, offers: Offers, members: Sequence[Member]) -> bool:
+    """Whether a node that has the executor still has to describe it."""
+    return any(member.alive and member.name not in offers and member.can_run(name) for member in members)
+
+
+def offered(offers: Offers, members: Sequence[Member]) -> set[str]:
+    """Return the executors that some node has, also one that is away."""
+    here = {description.name for of_node in offers.values() for description in of_node}
+    return here.union(*(member.executors for member in members if member.status in EXPECTED))
+
+
+# ---- Opens a session with a node, and another whenever it ends.
+
+RETRY_FIRST, RETRY_MAX = 0.1, 1.0
+"""Seconds between attempts to reach a node."""
+LONGEST = 32 << 20
+"""Bytes of a node's frame. Its inventory is one message, which in version 0.1 includes results."""
+CONNECT_TIMEOUT = 3.0
+"""The longest time (seconds) for one attempt. TCP alone retries less and less often, and would notice late that a node
+is back."""
+
+
+class RemoteSession:
+    """A session with a node over the network."""
+
+    def __init__(self, channel: Channel[ToLeader | Stale], attach: Attach) -> None:
+        self.node = channel.peer
+        self.encrypted = channel.encrypted
+        self._channel = channel
+        channel.send(attach)
+
+    def send(self, message: ToNode) -> None:
+        self._channel.send(message)
+
+    def close(self) -> None:
+        self._channel.close()
+
+
+class LocalSession:
+    """A session with the node in this process. Messages go through the event loop, so that neither end ever runs inside
+    the other."""
+
+    def __init__(self, node: Node, attach: Attach, receive: Callable[[Session, ToLeader], None]) -> None:
+        """Begin a session. Raises what `Node.attach` raises."""
+        self.node = node.name
+        self.encrypted = True
+        self.ended = asyncio.Event()
+        """Set when either end has ended the session."""
+        self._node = node
+        self._loop = asyncio.get_running_loop()
+        self._receive = receive
+        self._session = attach.session
+        node.attach(attach, self._from_node, self.ended.set)
+
+    def send(self, message: ToNode) -> None:
+        self._loop.call_soon(self._to_node, message)
+
+    def close(self) -> None:
+        self.ended.set()
+        self._node.detach(self._session)
+
+    def _to_node(self, message: ToNode) -> None:
+        if not self.ended.is_set():
+            self._node.receive(message)
+
+    def _from_node(self, message: ToLeader) -> None:
+        self._loop.call_soon(self._to_leader, message)
+
+    def _to_leader(self, message: ToLeader) -> None:
+        if not self.ended.is_set():
+            self._receive(self, message)
+
+
+class _Attempts:
+    """The attempts to reach a node. The log says once why they fail, not each time."""
+
+    def __init__(self, node: str, epoch: int) -> None:
+        self._fields = {"peer": node, "epoch": epoch}
+        self.succeeded()
+
+    def succeeded(self) -> None:
+        self._delay, self._logged = RETRY_FIRST, ""
+
+    def failed(self, why: str) -> None:
+        if why != self._logged:
+            log.info("no connection to a node: %s", why, extra=self._fields)
+            self._logged = why
+
+    async def wait(self) -> None:
+        """Wait until the next attempt."""
+        await asyncio.sleep(self._delay)
+        self._delay = min(self._delay * 2, RETRY_MAX)
+
+
+class _Refused(Exception):
+    """A node obeys the leader of another store."""
+
+
+async def keep_session(
+    sessions: Sessions,
+    clocks: NodeClocks,
+    dialer: Dialer,
+    member: Member,
+    name: str,
+    keys: Keys,
+    store: StoreId | None = None,
+) -> None:
+    """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
+    Outdated if the node has seen a higher epoch."""
+    attempts, refusal = _Attempts(member.name, sessions.epoch), ""
+    while True:
+        try:
+            address = member.tags["rpc_addr"]
+            async with (
+                asyncio.timeout(CONNECT_TIMEOUT) as connecting,
+                dialer.connect(address, PATH, longest=LONGEST, heartbeat=HEARTBEAT) as socket,
+            ):
+                channel: Channel[ToLeader | Stale] = await greet(socket, KIND, name, keys, ToLeader | Stale)
+                if channel.peer != member.name:
+                    raise ChannelError(f"{address} is {channel.peer}, not {member.name}")
+                connecting.reschedule(None)
+                attempts.succeeded()
+                await _converse(sessions, clocks, channel, store)
+        except _Refused as error:
+            if str(error) != refusal:
+                log.warning("a node takes no orders from this leader: %s", error, extra={"peer": member.name})
+            refusal = str(error)
+            await asyncio.sleep(RETRY_MAX)
+        except (ChannelError, ClientError, OSError) as error:
+            attempts.failed(str(error) or "it doesn't answer in time")
+        await attempts.wait()
+
+
+async def _converse(
+    sessions: Sessions, clocks: NodeClocks, channel: Channel[ToLeader | Stale], store: StoreId | None
+) -> None:
+    clocks.measured(channel.peer, channel.offset)
+    session = sessions.attach(channel.peer, lambda attach: RemoteSession(channel, replace(attach, store=store)))
+
+    def handle(message: ToLeader | Stale) -> None:
+        if isinstance(message, Stale):
+            raise _Refused(message.refusal) if message.refusal else Outdated(channel.peer, message.epoch)
+        sessions.receive(session, clocks.corrected(channel.peer, message))
+
+    try:
+        await converse(channel, handle)
+    finally:
+        sessions.detach(session)
+
+
+async def keep_local_session(sessions: Sessions, node: Node) -> None:
+    """Stay in session with the node in this process until cancelled. Raises Outdated if the node has seen a higher
+    epoch."""
+    attempts = _Attempts(node.name, sessions.epoch)
+    while True:
+        try:
+            session = sessions.attach(node.name, lambda attach: LocalSession(node, attach, sessions.receive))
+        except StaleEpoch as error:
+            raise Outdated(node.name, error.seen) from error
+        except OSError as error:
+            attempts.failed(str(error))
+        else:
+            attempts.succeeded()
+            await session.ended.wait()
+            sessions.detach(session)
+        await attempts.wait()

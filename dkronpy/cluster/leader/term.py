@@ -1,0 +1,116 @@
+"""A server's term as the leader: from its claim until it steps down."""
+
+from __future__ import annotations
+
+import asyncio
+
+from dkronpy.cluster.election.clocks import Jumps, apart
+from dkronpy.cluster.leader.board_sync import load_board
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.connections import keep_local_session, keep_session
+from dkronpy.cluster.leader.leader import Leader, mirror_reaches
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.sessions import NodeClocks, Sessions
+from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.core.model.nodes.store_id import StoreId
+from dkronpy.core.model.records import Epoch
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.util.garbage import collect_only_new
+from dkronpy.util.tasks import needed
+
+
+class LeaderTerm:
+    """One term of this server as the leader. `members_changed` is set whenever the members may have changed.
+    `store` is None for an outside store."""
+
+    def __init__(
+        self,
+        resources: Resources,
+        epoch: Versioned[Epoch],
+        node: Node,
+        dialer: Dialer,
+        keys: Keys,
+        members_changed: asyncio.Event,
+        store: StoreId | None,
+    ) -> None:
+        self.leader: Leader | None = None
+        """None until the board is loaded."""
+        self.clocks = NodeClocks()
+        self._resources = resources
+        self._epoch = epoch
+        self._node = node
+        self._dialer = dialer
+        self._keys = keys
+        self._members_changed = members_changed
+        self._store = store
+        self._correction = ClockCorrection(resources, epoch)
+        self._stopping = False
+
+    @property
+    def faults(self) -> list[str]:
+        """What keeps the leader from working, as messages for people."""
+        if self.leader is not None:
+            return self.leader.faults
+        return [self._correction.fault] if self._correction.fault else []
+
+    def stop(self) -> None:
+        """Make `run` return as soon as the current step is committed and acted on."""
+        self._stopping = True
+        if self.leader is not None:
+            self.leader.stop()
+
+    async def run(self) -> None:
+        """Lead until `stop`. Raises Deposed, also in a group."""
+        metrics = self._resources.metrics
+        metrics.started_leading(self._epoch.value.epoch)
+        try:
+            while True:
+                self.leader = leader = await take_over(self._resources, self._epoch, self._correction)
+                if self._stopping:
+                    leader.stop()
+                async with asyncio.TaskGroup() as group:
+                    sessions = needed(group, self._keep_sessions(leader.sessions), "the sessions with the nodes")
+                    await leader.run()
+                    sessions.cancel()
+                if self._stopping:
+                    return
+                self.leader = None
+                self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
+        finally:
+            metrics.stopped_leading()
+
+    async def _keep_sessions(self, sessions: Sessions) -> None:
+        """Stay in session with every member that is alive."""
+        collect_only_new()
+        here, members = self._node.name, self._resources.members
+        kept: dict[tuple[str, str], asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            needed(group, keep_local_session(sessions, self._node), "the session with this node")
+            clocks = self.clocks.run(self._dialer, here, self._keys, members)
+            needed(group, clocks, "the comparison of the nodes' clocks")
+            while True:
+                self._members_changed.clear()
+                others = [member for member in members() if member.alive and member.name != here]
+                wanted = {(member.name, member.tags["rpc_addr"]): member for member in others}
+                for gone in [key for key in kept if key not in wanted]:
+                    kept.pop(gone).cancel()
+                for key, member in wanted.items():
+                    if key not in kept:
+                        session = keep_session(
+                            sessions, self.clocks, self._dialer, member, here, self._keys, self._store
+                        )
+                        kept[key] = needed(group, session, f"the session with {member.name}")
+                await self._members_changed.wait()
+
+
+async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: ClockCorrection) -> Leader:
+    """Load a board and return its leader, once this server's clock is right and the store has no decisions from the
+    future. Raises Deposed."""
+    jumps = Jumps(apart(resources.now()))
+    await mirror_reaches(resources, epoch.revision)
+    await resources.holder.check()
+    await correction.run()
+    await resources.holder.switch(resources, epoch)
+    return Leader(resources, epoch, await load_board(resources, epoch.value.epoch), jumps)

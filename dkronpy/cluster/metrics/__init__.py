@@ -1,0 +1,8 @@
+"""Metrics for Prometheus and statsd."""
+
+from __future__ import annotations
+
+from dkronpy.cluster.metrics.gauges import LeaderView
+from dkronpy.cluster.metrics.node import Metrics
+
+__all__ = ["LeaderView", "Metrics"]

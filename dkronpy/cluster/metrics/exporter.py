@@ -1,0 +1,98 @@
+"""Serve the metrics of jobs from a history to Prometheus, in a separate process that needs no server."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.cluster.metrics.job_metrics import JobRow, JobText, stored_quantiles, version_info
+from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.storage.history.contract import History, HistoryError
+
+log = logging.getLogger(__name__)
+
+CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+PAGE: Final = 500
+"""The number of jobs read at a time."""
+
+
+class Exporter:
+    """Serves metrics, and reads them again after `cache_time` seconds. A history has no executions in flight."""
+
+    def __init__(
+        self, history: History, text: JobText, *, cache_time: float, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._history = history
+        self._text = text
+        self._cache_time = cache_time
+        self._clock = clock
+        self._read_at: float | None = None
+        self._took = 0.0
+        self._rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
+        self._turn = asyncio.Lock()
+
+    async def exposition(self) -> bytes:
+        """Return the metrics as text. Raises HistoryError."""
+        async with self._turn:
+            if self._read_at is None or self._clock() - self._read_at >= self._cache_time:
+                await self._read()
+            return await asyncio.to_thread(self._text_of_rows)
+
+    def forget(self) -> None:
+        """Read the history again at the next request."""
+        self._read_at = None
+
+    def app(self, path: str) -> web.Application:
+        """Return a web application that serves the metrics at `path`."""
+
+        async def get(_request: web.Request) -> web.Response:
+            try:
+                body = await self.exposition()
+            except HistoryError as error:
+                log.error("cannot read the history: %s", error)
+                return web.Response(status=503, text=f"cannot read the history: {error}\n")
+            return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE})
+
+        app = web.Application()
+        app.router.add_get(path, get)
+        return app
+
+    async def _read(self) -> None:
+        begun = self._clock()
+        rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
+        after = ""
+        while True:
+            page = await self._history.figures(after=after, limit=PAGE)
+            rows.update(await asyncio.to_thread(self._to_rows, page))
+            if len(page) < PAGE:
+                break
+            after = page[-1].job
+        self._rows = rows
+        self._read_at = self._clock()
+        self._took = self._read_at - begun
+
+    def _to_rows(self, page: Sequence[JobFigures]) -> dict[str, tuple[tuple[int, int], JobRow]]:
+        """Return the rows of a page. Reuses rows whose figures have not changed."""
+        rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
+        for of in page:
+            if of.shadow:
+                continue
+            held = self._rows.get(of.job)
+            if held is None or held[0] != of.figures.age:
+                values = stored_quantiles(of, self._text.quantiles)
+                held = (
+                    of.figures.age,
+                    JobRow(of.job, of.success, of.failed, of.figures, of.last, values, dsari_name=of.dsari_name),
+                )
+            rows[of.job] = held
+        return rows
+
+    def _text_of_rows(self) -> bytes:
+        text = self._text
+        rows = [row for _, row in self._rows.values()]
+        return "".join((*text.parts(rows, ()), text.about(self._took), version_info("dkron_build_info"))).encode()

@@ -1,0 +1,238 @@
+"""Gauges for Prometheus."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple, Protocol
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from dkronpy.cluster.metrics.job_metrics import JobRow, RunningRow
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.options.checks import Figure, figures
+from dkronpy.core.planner.board import Board
+from dkronpy.storage.catalog.mirror import Mirror
+
+# ---- The latest results of checks, for Prometheus. The leader exports those it has seen since it became leader.
+
+MAX_CHECKS: Final = 5_000
+"""The most results that are kept, one for each check and node."""
+MAX_FIGURES: Final = 10_000
+"""The most performance data that is exported."""
+
+
+class _Check(NamedTuple):
+    """The latest result of a check on one node, from the `run` with this group number. `at` is in seconds since the
+    epoch."""
+
+    run: int
+    status: int
+    at: float
+    figures: list[Figure]
+
+
+class CheckResults(Collector):
+    """The latest results by job and node. `board` returns the leader's board, or None while another server leads; all
+    results are then dropped."""
+
+    def __init__(self, board: Callable[[], Board | None]) -> None:
+        self._board = board
+        self._found: dict[tuple[str, str], _Check] = {}
+
+    def add(self, execution: Execution, output: bytes) -> None:
+        """Keep a result, unless it belongs to an older run. `output` is the complete output, or empty if it is too
+        long."""
+        key = (execution.job, execution.node)
+        if key not in self._found and len(self._found) >= MAX_CHECKS:
+            self._drop_old()
+        held = self._found.get(key)
+        if len(self._found) < MAX_CHECKS if held is None else held.run <= execution.group:
+            ended = (execution.finished or 0) / 1e9
+            self._found[key] = _Check(execution.group, execution.check.code, ended, figures(output))
+
+    def _drop_old(self) -> None:
+        """Drop the results of deleted jobs and of shadows, and those of nodes on which a job's newest run did not take
+        place."""
+        board = self._board()
+        self._found = {
+            (job, node): check
+            for (job, node), check in self._found.items()
+            if board is not None
+            and job in board.jobs
+            and not board.jobs[job].shadow
+            and check.run >= board.state(job).status_group
+        }
+
+    def collect(self) -> Iterable[Metric]:
+        self._drop_old()
+        labels = ("job_name", "node")
+        status = GaugeMetricFamily(
+            "dkron_check_status", "Result of a check: 0 ok, 1 warning, 2 critical, 3 unknown.", labels=labels
+        )
+        times = GaugeMetricFamily("dkron_check_time_seconds", "When a check ended, since 1970.", labels=labels)
+        values = GaugeMetricFamily(
+            "dkron_check_value", "Performance data of a check, in its own units.", labels=(*labels, "label", "unit")
+        )
+        left = MAX_FIGURES
+        for key, check in self._found.items():
+            status.add_metric(key, check.status)
+            times.add_metric(key, check.at)
+            for figure in check.figures[:left]:
+                values.add_metric((*key, figure.label, figure.unit), figure.value)
+            left -= min(left, len(check.figures))
+        return (status, times, values) if self._found else ()
+
+
+# ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates.
+
+
+class JobRows(Protocol):
+    """The source of the jobs' metrics."""
+
+    def rows(self, jobs: Iterable[str]) -> list[JobRow]: ...
+
+
+class LeaderView:
+    """The leader's view of the cluster. `history_away` returns for how many seconds the history has not been
+    writable."""
+
+    def __init__(
+        self, board: Board, figures: JobRows, now: Callable[[], int], history_away: Callable[[], float] = lambda: 0.0
+    ) -> None:
+        self.board = board
+        self.history_away = history_away
+        self._figures = figures
+        self.now = now
+
+    @property
+    def lag(self) -> float:
+        """How long (seconds) the oldest undecided fire is overdue."""
+        first = self.board.timeline.head()
+        return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
+
+    def counted(self) -> list[str]:
+        """Return the names of the jobs that count in metrics: all but shadows."""
+        return [name for name, job in self.board.jobs.items() if not job.shadow]
+
+    def rows(self) -> list[JobRow]:
+        """Return the metrics of the jobs that count."""
+        return self._figures.rows(self.counted())
+
+    def running(self) -> list[RunningRow]:
+        """Return the executions in flight."""
+        runs = self.board.ordered()
+        return [RunningRow(run.job, run.id, run.fire, run.started) for run in runs]
+
+
+class LeaderGauges(Collector):
+    """The state of scheduling. Exports nothing while another server leads."""
+
+    def __init__(self, leader: Callable[[], LeaderView | None]) -> None:
+        self._leader = leader
+
+    def collect(self) -> Iterable[Metric]:
+        if (leader := self._leader()) is None:
+            return
+        board = leader.board
+        waiting = sum(map(len, board.queue.by_job.values()))
+        for name, meaning, value in (
+            ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag),
+            ("dkron_jobs", "Scheduled jobs.", len(leader.counted())),
+            ("dkron_queued_executions", "Retries that wait for their time.", len(board.retries)),
+            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, board.in_flight.values()))),
+            ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
+            ("dkron_groups_in_store", "Runs not yet moved to the history.", len(board.runs)),
+            (
+                "dkron_history_away_seconds",
+                "How long the history has not been writable, 0 if it is.",
+                leader.history_away(),
+            ),
+        ):
+            yield GaugeMetricFamily(name, meaning, value=value)
+
+
+class ClusterGauges(Collector):
+    """The nodes and the pause, exported only while `leading`. `offsets` returns how many seconds each node's
+    clock is ahead of this server's; `now` returns ns since the epoch."""
+
+    def __init__(
+        self,
+        leading: Callable[[], bool],
+        mirror: Mirror,
+        nodes: Callable[[], Sequence[Member]],
+        offsets: Callable[[], Mapping[str, float]],
+        now: Callable[[], int],
+    ) -> None:
+        self._leading = leading
+        self._mirror = mirror
+        self._nodes = nodes
+        self._offsets = offsets
+        self._now = now
+
+    def collect(self) -> Iterable[Metric]:
+        if not self._leading():
+            return
+        state = GaugeMetricFamily("dkron_node_state", "1 for the node's current state.", labels=("node", "state"))
+        for node in self._nodes():
+            state.add_metric((node.name, node.status.name.lower()), 1)
+        yield state
+        drained = {name: self._since(drain.value.since) for name, drain in self._mirror.drains.items()}
+        yield labelled("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
+        yield labelled(
+            "dkron_node_clock_offset_seconds",
+            "How far the node's clock is ahead of the leader's; negative if it is behind.",
+            "node",
+            self._offsets(),
+        )
+        pause = self._mirror.pause
+        paused = 0.0 if pause is None or not pause.value.holds else self._since(pause.value.since)
+        yield GaugeMetricFamily("dkron_paused_seconds", "How long all scheduling has been paused.", value=paused)
+
+    def _since(self, at: int) -> float:
+        return max(self._now() - at, 0) / 1e9
+
+
+class DiskGauges(Collector):
+    """The disk that holds the data directory. Exports nothing if it can't be read."""
+
+    def __init__(self, data_dir: Path) -> None:
+        self._data_dir = data_dir
+
+    def collect(self) -> Iterable[Metric]:
+        try:
+            usage = shutil.disk_usage(self._data_dir)
+        except OSError:
+            return
+        yield GaugeMetricFamily(
+            "dkron_disk_free_bytes", "Free space on the disk that holds the data directory.", value=usage.free
+        )
+        yield GaugeMetricFamily("dkron_disk_size_bytes", "Size of that disk.", value=usage.total)
+
+
+class CertificateGauge(Collector):
+    """The certificates of a port, `rpc` or `http`. `left` returns the seconds until each expires, by its role."""
+
+    def __init__(self, port: str, left: Callable[[], Mapping[str, float]]) -> None:
+        self._port = port
+        self._left = left
+
+    def collect(self) -> Iterable[Metric]:
+        yield labelled(
+            f"dkron_{self._port}_certificate_left_seconds",
+            f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires.",
+            "certificate",
+            self._left(),
+        )
+
+
+def labelled(name: str, meaning: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
+    """Return a gauge with one label."""
+    gauge = GaugeMetricFamily(name, meaning, labels=(label,))
+    for key, value in values.items():
+        gauge.add_metric((key,), value)
+    return gauge

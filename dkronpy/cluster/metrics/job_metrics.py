@@ -1,0 +1,301 @@
+"""The metrics of jobs."""
+
+from __future__ import annotations
+
+import logging
+import time
+import zlib
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeAlias, TypeVar
+
+from fastdigest import TDigest
+
+from dkronpy import __version__
+from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+
+log = logging.getLogger(__name__)
+
+# ---- Digests: about 4 kB that summarise the durations or latencies of all runs of a job, to estimate quantiles.
+#
+# They are t-digests (Dunning and Ertl, "Computing extremely accurate quantiles using t-digests", 2019) of the library
+# fastdigest.
+
+CENTROIDS = 400
+"""Enough to keep a quantile's rank within 1 % of the exact one, for any values in any order."""
+QUANTILES = (0.01, 0.1, 0.5, 0.9, 0.99)
+
+
+def fold(digest: bytes, values: Sequence[float]) -> bytes:
+    """Add values to a digest; b"" is an empty one. Raises ValueError for an invalid digest."""
+    held = _read(digest)
+    held.batch_update(values)
+    return zlib.compress(held.to_bytes(), 1)
+
+
+def quantiles_of(digest: bytes, wanted: Sequence[float]) -> tuple[float, ...]:
+    """Return the values at these quantiles; () for an empty digest. Raises ValueError for an invalid one."""
+    held = _read(digest)
+    return () if held.is_empty() else tuple(held.quantile_vec(wanted))
+
+
+def quantiles_among(values: Sequence[float], wanted: Sequence[float]) -> tuple[float, ...]:
+    """Return exact quantiles by linear interpolation; () if there are no values."""
+    ordered = sorted(values)
+    if not ordered:
+        return ()
+    quantiles: list[float] = []
+    for quantile in wanted:
+        place = (len(ordered) - 1) * quantile
+        below = int(place)
+        above = min(below + 1, len(ordered) - 1)
+        quantiles.append(ordered[below] + (ordered[above] - ordered[below]) * (place - below))
+    return tuple(quantiles)
+
+
+def _read(digest: bytes) -> TDigest:
+    if not digest:
+        return TDigest(max_centroids=CENTROIDS)
+    try:
+        return TDigest.from_bytes(zlib.decompress(digest))
+    except (zlib.error, ValueError) as error:
+        raise ValueError(f"not a digest: {error}") from error
+
+
+# ---- The metrics of jobs in Prometheus' text format, also under the names of dsari's exporter.
+#
+# This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
+# lines of a job are reused until its figures change.
+
+_T = TypeVar("_T")
+_ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
+
+
+Values: TypeAlias = tuple[tuple[float, ...], tuple[float, ...]]
+"""Durations and latencies (seconds) at the quantiles; () if nothing was observed."""
+
+
+@dataclass(frozen=True, slots=True)
+class JobRow:
+    """One job's figures."""
+
+    job: str
+    success: int
+    failed: int
+    figures: Figures
+    last: RunMark | None
+    values: Values | None = None
+    """The quantiles; None if everything observed is still in `figures.recent`."""
+    missed: int | None = None
+    """Missed runs; None if unknown."""
+    dsari_name: str = ""
+    """The job's name in dsari; empty if it has none, or the same."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunningRow:
+    """An execution in flight. Times are in ns; `started` is None until the start is known."""
+
+    job: str
+    id: str
+    fire: int
+    started: int | None
+
+
+_Samples: TypeAlias = float | list[tuple[str, str, object]] | None
+"""A metric's only value for a job, or its samples as (end of the name, further labels, value); None if it has none."""
+_Points: TypeAlias = Sequence[tuple[float, float]]
+"""Quantiles with their values."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Family:
+    """A metric. `dsari` is its name in dsari's exporter, or empty."""
+
+    ours: str
+    dsari: str
+    kind: str
+    help: str
+
+
+def _summary(points: _Points, total: int, count: int) -> _Samples:
+    """Return the samples of a summary. `total` is in ns."""
+    quantiles = [("", f',quantile="{quantile!r}"', f"{value:.9g}") for quantile, value in points]
+    return [*quantiles, ("_sum", "", total / 1e9), ("_count", "", count)]
+
+
+def _outcomes(row: JobRow) -> _Samples:
+    figures = row.figures
+    return [
+        ("", ',outcome="success"', row.success),
+        ("", ',outcome="failed"', row.failed - figures.timed_out - figures.killed - figures.lost),
+        ("", ',outcome="timed_out"', figures.timed_out),
+        ("", ',outcome="killed"', figures.killed),
+        ("", ',outcome="lost"', figures.lost),
+    ]
+
+
+_OF_JOBS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]] = {
+    _Family("dkron_runs_total", "dsari_run_count", "counter", "Executions that ended."):
+        lambda row, *_: row.success + row.failed,
+    _Family("dkron_runs_success_total", "dsari_run_success_count", "counter", "Executions that succeeded."):
+        lambda row, *_: row.success,
+    _Family("dkron_runs_failure_total", "dsari_run_failure_count", "counter", "Executions that ended otherwise."):
+        lambda row, *_: row.failed,
+    _Family(
+        "dkron_run_duration_seconds", "dsari_run_duration_seconds", "summary", "From start to end of an execution."
+    ):
+        lambda row, durations, _: _summary(durations, row.figures.run_time, row.figures.observed),
+    _Family(
+        "dkron_run_latency_seconds", "dsari_run_latency_seconds", "summary",
+        "From the time an execution was due to its start.",
+    ):
+        lambda row, _, latencies: _summary(latencies, row.figures.latency, row.figures.observed),
+    _Family("dkron_last_run_exit_code", "dsari_last_run_exit_code", "gauge", "Exit code of the last execution to end."):
+        lambda row, *_: None if row.last is None else row.last.exit_code,
+    _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When that execution was due."):
+        lambda row, *_: None if row.last is None else row.last.fire / 1e9,
+    _Family("dkron_last_run_start_time", "dsari_last_run_start_time", "gauge", "When it started."):
+        lambda row, *_: None if row.last is None or row.last.started is None else row.last.started / 1e9,
+    _Family("dkron_last_run_stop_time", "dsari_last_run_stop_time", "gauge", "When it ended."):
+        lambda row, *_: None if row.last is None else row.last.finished / 1e9,
+    _Family("dkron_job_executions_total", "", "counter", "Executions that ended, by outcome."):
+        lambda row, *_: _outcomes(row),
+    _Family("dkron_runs_missed_total", "", "counter", "Missed runs: due, but not started."):
+        lambda row, *_: row.missed,
+    _Family("dkron_job_executions_succeeded_total", "", "counter", "Executions that succeeded, by Dkron's name."):
+        lambda row, *_: row.success,
+    _Family("dkron_job_executions_failed_total", "", "counter", "Executions that ended otherwise, by Dkron's name."):
+        lambda row, *_: row.failed,
+    _Family("dkron_run_cpu_seconds_total", "", "counter", "Processor time of executions."):
+        lambda row, *_: row.figures.cpu / 1e9,
+    _Family("dkron_last_run_max_memory_bytes", "", "gauge", "Peak memory of the last execution to end."):
+        lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,
+}  # fmt: skip
+"""Each metric of jobs, and how its samples follow from a job's row, its durations and its latencies."""
+_IN_FLIGHT: Final[Mapping[_Family, Callable[[RunningRow], int | None]]] = {
+    _Family(
+        "dkron_running_run_schedule_time", "dsari_running_run_schedule_time", "gauge",
+        "When an execution in flight was due.",
+    ):
+        lambda run: run.fire,
+    _Family(
+        "dkron_running_run_start_time", "dsari_running_run_start_time", "gauge", "When an execution in flight started."
+    ):
+        lambda run: run.started or None,
+}  # fmt: skip
+"""Each metric of executions in flight, and its time (ns) for one of them."""
+
+
+def stored_quantiles(of: JobFigures, quantiles: Sequence[float]) -> Values:
+    """Return the quantiles from the digests in the history."""
+    try:
+        return quantiles_of(of.durations, quantiles), quantiles_of(of.latencies, quantiles)
+    except ValueError as error:
+        log.error("cannot read a job's quantiles from the history: %s", error, extra={"job": of.job})
+        return (), ()
+
+
+class JobText:
+    """Writes rows as text, with `dsari` a second time with dsari's names of metrics and jobs. Reuses the text of a row
+    while the same object is passed."""
+
+    def __init__(self, quantiles: Sequence[float] = QUANTILES, *, dsari: bool = False) -> None:
+        self.quantiles = tuple(quantiles)
+        self.dsari = dsari
+        self._vocabularies = {theirs: _named(_OF_JOBS, theirs) for theirs in ((False, True) if dsari else (False,))}
+        """The metrics of jobs in the order of the text, by whether they have dsari's names."""
+        self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
+        """By job: the row, the job's name in dsari, and the lines."""
+
+    def parts(self, rows: Collection[JobRow], running: Collection[RunningRow]) -> Iterator[str]:
+        """Yield the text in parts. Not thread-safe."""
+        renamed = _dsari_names(rows) if self.dsari else {}
+        written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
+        for row in rows:
+            theirs, cached = renamed.get(row.job, row.job), self._cache.get(row.job)
+            if cached is None or cached[0] is not row or cached[1] != theirs:
+                cached = (row, theirs, self._lines(row, theirs))
+            written[row.job] = cached
+        self._cache = written
+        columns = zip(*(texts for _, _, texts in written.values()), strict=True)
+        for dsari, metrics in self._vocabularies.items():
+            for name, family, _ in metrics:
+                yield head(name, family.kind, family.help)
+                yield from next(columns, ())
+            names = renamed if dsari else {}
+            for name, family, time_of in _named(_IN_FLIGHT, dsari):
+                yield head(name, family.kind, family.help)
+                for run in running:
+                    if (at := time_of(run)) is not None:
+                        yield f"{name}{{{_run(run, names)}}} {at / 1e9!r}\n"
+
+    def about(self, took: float) -> str:
+        """Return the metrics about the exporter itself. `took` is how many seconds it took to collect the figures."""
+        names = [("dkron_time_seconds", "dkron_exporter_collect_seconds")]
+        if self.dsari:
+            names.append(("dsari_time", "dsari_exporter_collect_seconds"))
+        parts = [
+            f"{head(now, 'gauge', 'Time of this server.')}{now} {time.time()!r}\n"
+            f"{head(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {took!r}\n"
+            for now, collecting in names
+        ]
+        if self.dsari:
+            parts.append(version_info("dsari_version_info"))
+        return "".join(parts)
+
+    def _lines(self, row: JobRow, dsari_name: str) -> tuple[str, ...]:
+        """Return the row's lines for each metric in `_vocabularies`."""
+        durations, latencies = (
+            [*zip(self.quantiles, values, strict=False)]
+            for values in row.values or _recent_quantiles(row.figures, self.quantiles)
+        )
+        lines: list[str] = []
+        for dsari, metrics in self._vocabularies.items():
+            label = _job(dsari_name if dsari else row.job)
+            for name, _, samples_of in metrics:
+                samples = samples_of(row, durations, latencies)
+                if isinstance(samples, list):
+                    lines.append("".join([f"{name}{end}{{{label}{more}}} {value}\n" for end, more, value in samples]))
+                else:
+                    lines.append("" if samples is None else f"{name}{{{label}}} {samples}\n")
+        return tuple(lines)
+
+
+def _recent_quantiles(figures: Figures, quantiles: Sequence[float]) -> Values:
+    pairs = list(figures.recent_after(0))
+    durations = quantiles_among([duration for duration, _ in pairs], quantiles)
+    return durations, quantiles_among([latency for _, latency in pairs], quantiles)
+
+
+def version_info(name: str) -> str:
+    return f'{head(name, "gauge", "Always 1.")}{name}{{version="{__version__}"}} 1\n'
+
+
+def head(name: str, kind: str, help: str) -> str:
+    """Return the lines before a metric's samples."""
+    return f"# HELP {name} {help}\n# TYPE {name} {kind}\n"
+
+
+def _named(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
+    """Return the metrics with their names in dkronpy or in dsari, without those that dsari lacks."""
+    return [(name, family, of) for family, of in metrics.items() if (name := family.dsari if dsari else family.ours)]
+
+
+def _dsari_names(rows: Collection[JobRow]) -> dict[str, str]:
+    """Return the names in dsari of those jobs that have another here. A copy of a job has the same, but labels must be
+    unique: the first job by name keeps it."""
+    here = {row.job for row in rows}
+    names: dict[str, str] = {}
+    for row in rows:
+        if (name := row.dsari_name) and name not in here:
+            names[name] = min(names.get(name, row.job), row.job)
+    return {job: name for name, job in names.items()}
+
+
+def _job(name: str) -> str:
+    return f'job_name="{name.translate(_ESCAPES)}"'
+
+
+def _run(run: RunningRow, names: Mapping[str, str]) -> str:
+    return f'{_job(names.get(run.job, run.job))},run_id="{run.id.translate(_ESCAPES)}"'

@@ -1,0 +1,138 @@
+"""The Prometheus metrics of one node. The leader also exports those of the whole cluster. Names and units follow
+Prometheus' conventions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client.process_collector import ProcessCollector
+
+from dkronpy import __version__
+from dkronpy.cluster.metrics.gauges import CheckResults, LeaderGauges, LeaderView
+from dkronpy.cluster.metrics.job_metrics import QUANTILES, JobText
+from dkronpy.cluster.metrics.statsd import Statsd
+from dkronpy.core.model.runs.execution import Reason, State
+from dkronpy.core.planner.step import Step
+
+LATENESS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
+DURATION = (0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14400, 86400)
+COMMIT = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5)
+
+
+class Metrics:
+    """One node's metrics."""
+
+    def __init__(
+        self, quantiles: Sequence[float] = QUANTILES, *, dsari_names: bool = False, sinks: Sequence[Statsd] = ()
+    ) -> None:
+        self.sinks = sinks
+        self.registry = registry = CollectorRegistry()
+        self.text = JobText(quantiles, dsari=dsari_names)
+        self.lead: LeaderView | None = None
+        """Set while this node leads."""
+        self.checks = CheckResults(lambda: self.lead.board if self.lead is not None else None)
+        ProcessCollector(registry=registry)
+        registry.register(LeaderGauges(lambda: self.lead))
+        registry.register(self.checks)
+        Gauge("dkron_build_info", "Always 1.", ("version",), registry=registry).labels(__version__).set(1)
+        self.leading = Gauge("dkron_leader", "1 on the leader, else 0.", registry=registry)
+        self.epoch = Gauge("dkron_leader_epoch", "Epoch of this node's last claim.", registry=registry)
+        self.clock_offset = Gauge(
+            "dkron_clock_offset_seconds",
+            "Largest difference between this server's clock and another server's.",
+            registry=registry,
+        )
+        self.lateness = Histogram(
+            "dkron_lateness_seconds",
+            "From a scheduled fire to the start of its first attempt.",
+            buckets=LATENESS,
+            registry=registry,
+        )
+        self.dispatch = Histogram(
+            "dkron_dispatch_seconds",
+            "Lateness of runs, without the time that they waited for their turn or for a node.",
+            buckets=LATENESS,
+            registry=registry,
+        )
+        self.duration = Histogram(
+            "dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION, registry=registry
+        )
+        self.fires = Counter(
+            "dkron_fires",
+            "Fires and triggers decided, by outcome and reason.",
+            ("outcome", "reason"),
+            registry=registry,
+        )
+        self.commit_seconds = Histogram(
+            "dkron_store_commit_seconds",
+            "How long the store took for the leader's commits.",
+            buckets=COMMIT,
+            registry=registry,
+        )
+        self.store_failing = Gauge(
+            "dkron_store_failing_seconds",
+            "How long calls to the store have been failing, 0 if they succeed.",
+            registry=registry,
+        )
+        self._notifications = Counter(
+            "dkron_notifications", "Notifications that were sent or given up.", ("outcome",), registry=registry
+        )
+        self._reports = Counter(
+            "dkron_reports",
+            "Reports after executions, by receiver and outcome.",
+            ("receiver", "outcome"),
+            registry=registry,
+        )
+        self.running = Gauge("dkron_running_executions", "Executions in flight on this node.", registry=registry)
+        self.issues = Gauge("dkron_health_issues", "Issues that /health reports.", registry=registry)
+        self.loop_lag = Gauge(
+            "dkron_event_loop_lag_seconds", "Largest delay of the event loop in the last second.", registry=registry
+        )
+
+    def started_leading(self, epoch: int) -> None:
+        """Record that this node has become the leader."""
+        self.epoch.set(epoch)
+        self.leading.set(1)
+        self._count("agent.leadership_acquired", "scheduler.start")
+
+    def stopped_leading(self) -> None:
+        self.leading.set(0)
+        self._count("agent.leadership_lost")
+
+    def _count(self, *events: str) -> None:
+        for sink in self.sinks:
+            for event in events:
+                sink.count(event)
+
+    def reported(self, receiver: str, outcome: str) -> None:
+        """Count a report that was `delivered` or `given_up`."""
+        self._reports.labels(receiver, outcome).inc()
+
+    def notified(self, outcome: str) -> None:
+        """Count a notification that was `sent` or `given_up`."""
+        self._notifications.labels(outcome).inc()
+
+    def stepped(self, step: Step) -> None:
+        """Count the decisions of a committed step, and the executions that it archived."""
+        for execution in step.decided:
+            if execution.reason == Reason.SHADOW:
+                continue
+            outcome = "run" if not execution.state.final else execution.state.value
+            self.fires.labels(outcome, execution.reason).inc(execution.count)
+        for execution, report in step.results:
+            if execution.check:
+                self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
+            if execution.attempt and not execution.state.ran:  # decided as a run, but its node never got the order
+                self.fires.labels(execution.state.value, execution.reason).inc()
+            if execution.state.ran:
+                for sink in self.sinks:
+                    sink.ended(execution)
+            if report is None or execution.started is None:
+                continue
+            if execution.start_delay is not None:
+                self.lateness.observe(execution.start_delay / 1e9)
+                since_its_turn = max(execution.started - execution.not_before, 0)
+                self.dispatch.observe(min(execution.start_delay, since_its_turn) / 1e9)
+            if execution.finished is not None and execution.state is not State.LOST:
+                self.duration.observe(max(execution.finished - execution.started, 0) / 1e9)

@@ -1,0 +1,54 @@
+"""Tracks how much of an execution a node has reported to the leader."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import msgspec
+
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Key
+
+
+@dataclass(slots=True)
+class ExecutionReport:
+    """An unacknowledged execution. Sizes and offsets are in bytes of its output."""
+
+    size: int = 0
+    """How much output the spool has."""
+    sent: int = 0
+    """How much output the leader was sent."""
+    stored: int = 0
+    """How much output the history has."""
+    started: int | None = None
+    ended: Ended | None = None
+    result_stored: bool = False
+    """Whether the history has the result."""
+    ends_with_agent: bool = False
+
+    @property
+    def can_send(self) -> bool:
+        """Whether the next part of the output may be sent: the previous one is stored, and there is more."""
+        return self.sent <= self.stored and self.sent < self.size
+
+    @property
+    def complete(self) -> bool:
+        """Whether the history has everything, so that the spool may forget the execution."""
+        return self.result_stored and self.ended is not None and self.stored >= self.size
+
+    def status(self, key: Key) -> ExecutionStatus:
+        """Return the status without the result, which is a message of its own."""
+        return ExecutionStatus(key, None if self.ended else self.started, self.size)
+
+    def result(self) -> Ended:
+        """Return the result to send. It includes the tail of the output if that completes what was sent before."""
+        ended = self.ended
+        assert ended is not None, "the execution has ended"
+        if ended.tail and self.stored == self.sent and self.sent >= ended.tail_start:
+            self.sent = self.size
+            return ended
+        return without_tail(ended)
+
+
+def without_tail(ended: Ended) -> Ended:
+    """Return the result without output, which then has its own messages."""
+    return msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")

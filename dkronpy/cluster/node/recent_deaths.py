@@ -1,0 +1,40 @@
+"""The recent deaths of a node's runners, for its health checks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from dkronpy.core.values.units import SECOND
+
+REMEMBERED_MINUTES: Final = 10
+UNHEALTHY_FROM: Final = 3
+"""A runner is replaced at once, so the node only counts as unhealthy after this many recent deaths."""
+
+
+class RecentDeaths:
+    """`monotonic` returns the time in ns."""
+
+    def __init__(self, monotonic: Callable[[], int]) -> None:
+        self._monotonic = monotonic
+        self._times: list[int] = []
+        self._cause = ""
+
+    def add(self, cause: str) -> None:
+        self._times = [*self._recent(), self._monotonic()]
+        self._cause = cause
+
+    def warnings(self) -> list[str]:
+        """Describe the latest death, if it is recent."""
+        return [self._message("has died")] if self._recent() else []
+
+    def faults(self) -> list[str]:
+        """Describe the recent deaths if there are so many that the node is unhealthy."""
+        return [self._message("keeps dying")] if len(self._recent()) >= UNHEALTHY_FROM else []
+
+    def _recent(self) -> list[int]:
+        since = self._monotonic() - REMEMBERED_MINUTES * 60 * SECOND
+        return [time for time in self._times if time > since]
+
+    def _message(self, verb: str) -> str:
+        return f"the runner {verb}: {self._cause}"

@@ -1,0 +1,235 @@
+"""This server's member of etcd: which program it runs, and how it is started."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import cached_property
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
+
+from dkronpy.cluster.config import Address, Profile, Settings
+from dkronpy.cluster.replication.etcd import certificates
+from dkronpy.cluster.replication.etcd.process import EtcdProcess, EtcdProgram, find_program, keep_program
+from dkronpy.cluster.replication.etcd.versions import RELEASES, minor, why_unfit
+from dkronpy.cluster.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
+from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.storage.store.contract import Unavailable
+from dkronpy.util.net.sockets import bound
+
+if TYPE_CHECKING:
+    from dkronpy.cluster.replication.etcd.client import EtcdClient
+
+log = logging.getLogger(__name__)
+
+STARTING: Final = 120.0
+"""Seconds in which an etcd without other members has to answer."""
+_TIMING: Final = {Profile.LOCAL: (50, 500), Profile.LAN: (50, 500), Profile.WAN: (250, 2500)}
+"""Milliseconds between the leader's heartbeats, and without one until an election."""
+_COMMON: Final = {
+    "ETCD_LISTEN_CLIENT_URLS": f"unix://{SOCKET}",
+    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{SOCKET}",
+    "ETCD_ENABLE_GRPC_GATEWAY": "false",
+    "ETCD_LOGGER": "zap",
+    "ETCD_LOG_LEVEL": "warn",
+    "ETCD_PRE_VOTE": "true",  # a member that comes back does not depose the leader
+    "ETCD_STRICT_RECONFIG_CHECK": "false",  # it would reject a replacement while another member is dead
+    "ETCD_SNAPSHOT_COUNT": "2000",  # this many commits stay in memory
+    "ETCD_MAX_WALS": "2",
+}
+
+
+class LocalEtcd:
+    """Calls `on_end` when the process ends. Methods raise ReplicationError and OSError."""
+
+    def __init__(self, settings: Settings, directory: DataDirectory, keys: Keys, on_end: Callable[[], None]) -> None:
+        self._settings = settings
+        self._directory = directory
+        self._keys = keys
+        self._certificates = certificates.MemberCertificates(directory.etcd)
+        self.process = EtcdProcess(directory.etcd, on_end)
+        self.url = f"https://{Address(settings.advertise_host, settings.etcd_port)}"
+        """Where the other members reach this one."""
+        self._copied_version = ""
+
+    @cached_property
+    def client(self) -> EtcdClient:
+        from dkronpy.cluster.replication.etcd.client import EtcdClient
+
+        return EtcdClient(self._directory.etcd_address)
+
+    # ---- the program
+
+    async def program(self, membership: Membership) -> EtcdProgram:
+        """Return the program to run in this cluster."""
+        program, _ = await self.choose(membership)
+        return program
+
+    async def choose(self, membership: Membership) -> tuple[EtcdProgram, str]:
+        """Return the installed program and "", or else the kept copy and a warning that says why.
+
+        A new version that crashes gives way to the copy. If that crashes too, the new one is tried again."""
+        try:
+            installed = await _fitting(self._settings.etcd, membership)
+        except ReplicationError as error:
+            if (kept := await self._kept(membership)) is None:
+                raise
+            return kept, f"{error}; until then, this server stays on etcd {kept.version}"
+        if installed.version == self._failed_version(membership):
+            kept = await self._kept(membership)
+            if kept is not None and kept.version != installed.version:
+                return kept, (
+                    f"etcd {installed.version} has crashed here, so this server stays on {kept.version}: look for the "
+                    f"cause in {self.process.log}, and install another version, or restart this server to try again"
+                )
+        return installed, ""
+
+    async def _kept(self, membership: Membership) -> EtcdProgram | None:
+        """Return the kept copy, if there is one that suits this cluster."""
+        try:
+            return await _fitting(str(self._directory.kept_etcd), membership)
+        except ReplicationError as error:
+            log.debug("the kept copy of etcd is of no use: %s", error)
+            return None
+
+    def _failed_version(self, membership: Membership) -> str:
+        """Return the version that has crashed last, unless it is the one that has worked with this data."""
+        crashed = self.process.crashed_version
+        return "" if crashed == _proven(membership) else crashed
+
+    async def rule_out_program(self, membership: Membership) -> None:
+        """Raise ReplicationError if the last crash may be the fault of the program, and not of the data."""
+        await self.program(membership)
+        if failed := self._failed_version(membership):
+            proven = _proven(membership)
+            raise ReplicationError(
+                f"version {failed} crashes with the data of {proven}: {self.process.why_ended()}; install etcd "
+                f"{proven} again, or unpack it from {RELEASES} and name it with --etcd"
+            )
+
+    async def keep_program(self) -> None:
+        """Keep a copy of the program that runs, for the day when the installed one does not suit. The store works
+        without a copy, so there is one attempt for each version."""
+        process = self.process
+        if process.executable is None or process.version == self._copied_version or process.lacks_room():
+            return
+        self._copied_version = process.version
+        try:
+            await asyncio.to_thread(keep_program, process.executable, self._directory.kept_etcd)
+        except (ReplicationError, OSError) as error:
+            log.warning("can't keep a copy of etcd to go back to if a new version fails: %s", error)
+
+    # ---- the start
+
+    async def prepare(self) -> None:
+        """Check that a new member can start here, and load the client while other tasks go on."""
+        await asyncio.to_thread(import_module, "dkronpy.cluster.replication.etcd.client")
+        self._directory.etcd.mkdir(mode=0o700, exist_ok=True)
+        if not self.process.running:
+            address = await self._listening()
+            try:
+                bound(address.host, address.port).close()
+            except OSError as error:
+                raise ReplicationError(
+                    f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"
+                ) from error
+
+    async def _listening(self) -> Address:
+        """Return where to listen. etcd takes no host names for that."""
+        settings = self._settings
+        addresses = await asyncio.get_running_loop().getaddrinfo(settings.bind_host, None, type=socket.SOCK_STREAM)
+        return Address(str(min(addresses)[4][0]), settings.etcd_port)
+
+    def renew_certificate(self, seats: Sequence[Seat]) -> None:
+        """The others may still know this member by the address in its seat."""
+        urls = [self.url, *(seat.url for seat in seats if seat.name == self._settings.node_name)]
+        self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
+
+    def _options(self, version: str, proxy: str) -> dict[str, str]:
+        """Return the options for which a running member has to restart."""
+        settings = self._settings
+        heartbeat, election = _TIMING[settings.profile]
+        experimental = "EXPERIMENTAL_" if minor(version) < (3, 6) else ""
+        return _COMMON | {
+            "ETCD_NAME": settings.node_name,
+            "ETCD_DATA_DIR": self._directory.etcd_data.name,
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS": self.url,
+            "ETCD_PEER_CERT_FILE": certificates.OWN,
+            "ETCD_PEER_KEY_FILE": certificates.OWN,
+            "ETCD_PEER_TRUSTED_CA_FILE": certificates.TRUSTED,
+            "ETCD_PEER_CLIENT_CERT_AUTH": "true",
+            f"ETCD_{experimental}PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",  # connections may come through NAT
+            "ETCD_HEARTBEAT_INTERVAL": str(heartbeat),
+            "ETCD_ELECTION_TIMEOUT": str(election),
+            "ETCD_QUOTA_BACKEND_BYTES": str(settings.etcd_quota),
+            "HTTPS_PROXY": proxy,
+            "DKRON_ETCD_TRUSTS": certificates.fingerprint(self._keys()),
+        }
+
+    def outdated(self, program: EtcdProgram, proxy: str) -> bool:
+        """Whether the process runs another version, or with other options or keys."""
+        return program.version != self.process.version or self.reconfigured(proxy)
+
+    def reconfigured(self, proxy: str) -> bool:
+        """Whether the process runs with other options or keys."""
+        return not self._options(self.process.version, proxy).items() <= self.process.options.items()
+
+    @property
+    def trusts_removed_key(self) -> bool:
+        """Whether the process has to restart to lock out members that only have a removed key."""
+        started_with = self.process.options.get("DKRON_ETCD_TRUSTS", "")
+        return self.process.running and self._certificates.may_trust_others(self._keys(), started_with)
+
+    async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
+        """Start a member of the cluster; with `new`, its first. Without data it needs `seats` as they are now."""
+        me = self._settings.node_name
+        listening = await self._listening()
+        self.renew_certificate(membership.seats)
+        self._certificates.trust(self._keys())
+        (self._directory.etcd / SOCKET).unlink(missing_ok=True)  # an etcd that was killed leaves it
+        others = [f"{seat.name or seat.id}={seat.url}" for seat in membership.seats if seat.id != membership.seat]
+        at_start = {
+            "ETCD_LISTEN_PEER_URLS": f"https://{listening}",
+            "ETCD_INITIAL_CLUSTER": ",".join([f"{me}={self.url}", *others]),
+            "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
+            "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
+        }
+        self.process.start(program, self._options(program.version, proxy) | at_start)
+
+    async def leading(self) -> None:
+        """Wait until a member without others has elected itself."""
+        deadline = asyncio.get_running_loop().time() + STARTING
+        while asyncio.get_running_loop().time() < deadline:
+            if not self.process.running:
+                raise ReplicationError(f"etcd has ended: {self.process.why_ended()}")
+            with suppress(Unavailable):  # not yet
+                if (await self.client.state()).leads:
+                    return
+            await asyncio.sleep(0.05)
+        raise ReplicationError(f"etcd has not started within {STARTING:.0f} s: {self.process.why_ended()}")
+
+    async def stop(self, *, at_once: bool = False) -> None:
+        if "client" in vars(self):
+            await self.client.close()
+        await (self.process.stop(0) if at_once else self.process.stop())
+
+
+def _proven(membership: Membership) -> str:
+    """Return the version that has last worked with this member's data. If that is unknown, the cluster's counts."""
+    return membership.proven or membership.version
+
+
+async def _fitting(name: str, membership: Membership) -> EtcdProgram:
+    """Return the program with this name or path, if it suits the cluster. Raises ReplicationError.
+
+    A member that has moved up already may stay there, even if an older one has joined since."""
+    program = await asyncio.to_thread(find_program, name)
+    stays = program.version == membership.proven and minor(program.version) >= minor(membership.version)
+    if not stays and (problem := why_unfit(program.version, membership.version)):
+        raise ReplicationError(problem)
+    return program

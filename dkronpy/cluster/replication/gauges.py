@@ -1,0 +1,57 @@
+"""The metrics of an embedded store that several servers keep."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from dkronpy.cluster.replication.advice import ClusterView
+from dkronpy.core.values.units import SECOND
+
+
+class StoreGauges(Collector):
+    """Each member exports its own etcd, and all members as it sees them. A single server exports nothing. `quota` is in
+    bytes, and `now` returns ns since the epoch."""
+
+    def __init__(self, view: Callable[[], ClusterView], quota: int, now: Callable[[], int]) -> None:
+        self._view = view
+        self._quota = quota
+        self._now = now
+
+    def describe(self) -> Iterable[Metric]:
+        return ()
+
+    def collect(self) -> Iterable[Metric]:
+        view = self._view()
+        me = view.me
+        if view.tolerates is None:
+            return
+        healthy = GaugeMetricFamily(
+            "dkron_store_member_healthy", "1 if this member of the store votes and has no fault.", labels=("node",)
+        )
+        failing = {*view.absent, *(member.name for member in view.unhealthy)}
+        for name in me.voters:
+            healthy.add_metric((name,), name not in failing)
+        yield healthy
+        yield GaugeMetricFamily(
+            "dkron_store_failure_tolerance",
+            "How many more servers may fail; negative without a majority.",
+            value=view.tolerates,
+        )
+        yield GaugeMetricFamily("dkron_store_quota_bytes", "The size at which etcd rejects writes.", value=self._quota)
+        if me.etcd is not None:
+            yield GaugeMetricFamily("dkron_store_size_bytes", "The size of this server's etcd.", value=me.etcd.size)
+        if me.quorum:
+            yield GaugeMetricFamily(
+                "dkron_store_lag_seconds",
+                "Time since this server's etcd last had everything that the majority has.",
+                value=me.lag,
+            )
+        yield GaugeMetricFamily(
+            "dkron_store_snapshot_age_seconds",
+            "The age of this server's newest snapshot; without one, the time since the server started.",
+            value=max(self._now() - (me.snapshot or me.started), 0) / SECOND,
+        )

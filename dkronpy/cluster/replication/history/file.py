@@ -1,0 +1,287 @@
+"""A server's own file of the history: its place in the log, and how entries and copies get into it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import sqlite3
+from collections.abc import Callable, Generator, Sequence
+from contextlib import AbstractAsyncContextManager, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from dkronpy.cluster.replication.history.entries import BatchPart, digest, read_batch, read_part
+from dkronpy.cluster.replication.history.log import START, LogPlace
+from dkronpy.storage.history.changes import HistoryChange
+from dkronpy.storage.history.contract import HistoryDamaged, HistoryError, HistoryRejected
+from dkronpy.storage.history.sqlite.database import Database, FrozenFile, inspect
+from dkronpy.storage.history.sqlite.history import on_connection
+
+log = logging.getLogger(__name__)
+
+_TABLES: Final = {
+    "log_place": "era TEXT NOT NULL, number INTEGER NOT NULL, size INTEGER NOT NULL",
+    "log_part": "server TEXT NOT NULL, batch BLOB NOT NULL, part INTEGER NOT NULL, data BLOB NOT NULL, "
+    "UNIQUE (server, part)",
+    "log_last": "number INTEGER NOT NULL, size INTEGER NOT NULL, digest BLOB NOT NULL",
+}
+"""Only a file that follows a log has these. `log_part` holds the parts of batches whose last part is still to come.
+`log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
+_INVALID: Final = (ArithmeticError, LookupError, TypeError, ValueError, sqlite3.DataError, sqlite3.IntegrityError)
+"""Errors that come from a change itself, and so are the same on every server."""
+
+Result = int | HistoryRejected | None
+"""The outcome of a change."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """The era whose log a file follows, and how far it has come. `last` is the digest of its newest entry, if known."""
+
+    era: str
+    place: LogPlace
+    last: bytes | None
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedPart:
+    """An entry that is in the file. The last part of a batch has its changes and their results."""
+
+    part: BatchPart
+    changes: Sequence[HistoryChange]
+    results: Sequence[Result]
+
+
+class ReplicaFile:
+    """The file `path` of `database`. `applied` is called with the changes that entries have made, and `replaced` after
+    a copy has taken the file's place. Methods raise HistoryError."""
+
+    def __init__(
+        self,
+        path: Path,
+        database: Database,
+        applied: Callable[[Sequence[HistoryChange]], None],
+        replaced: Callable[[], None],
+    ) -> None:
+        self._path = path
+        self._database = database
+        self._applied = applied
+        self._replaced = replaced
+        self.incoming = Path(f"{path}.copy")
+        """Where a copy of another server's file arrives."""
+        self.choice_marker = Path(f"{path}.chosen")
+        """An operator creates this file to let the cluster continue with this server's history."""
+        self.damage = ""
+        """How the file is damaged; empty until damage is found."""
+        self.diverged = False
+        """Whether the file has entries that the log does not have."""
+
+    @contextmanager
+    def noting_damage(self) -> Generator[None]:
+        """Remember the damage that the block runs into, and tell callers that the server repairs it."""
+        try:
+            yield
+        except HistoryDamaged as error:
+            self.damage = self.damage or error.fault
+            raise HistoryDamaged(error.fault, "this server copies it anew from another one") from error
+
+    async def standing(self) -> Standing | None:
+        """Return None if the file follows no log."""
+        if not self._database.is_open:  # it is damaged, or `replace` has failed
+            await self._database.open()
+        return await self._database.read(_standing)
+
+    async def check(self) -> None:
+        """Look for damage that can be found without reading the whole file."""
+        with self.noting_damage():
+            await self._database.check_in_place()
+            await self._database.read(_standing)
+
+    async def begin(self, era: str, place: LogPlace = START) -> None:
+        """Put the file at a place of a log, after all writes that were accepted before."""
+
+        def work(connection: sqlite3.Connection) -> None:
+            _drop_tables(connection)
+            for table, columns in _TABLES.items():
+                connection.execute(f"CREATE TABLE {table} ({columns})")
+            connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, place.number, place.size))
+
+        await self._database.write(work)
+        self.diverged = False
+
+    async def end(self) -> None:
+        """Make it a file that follows no log."""
+        await self._database.write(_drop_tables)
+
+    async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPlace, list[AppliedPart]]:
+        """Apply those of the numbered entries that follow the file's place, in one transaction. Return the new
+        place."""
+        place, parts = await self._database.write(lambda connection: _apply(connection, entries))
+        self._applied([change for part in parts for change in part.changes])
+        return place, parts
+
+    def frozen(self) -> AbstractAsyncContextManager[FrozenFile[Standing | None]]:
+        """Give the file's bytes as they are now."""
+        return self._database.frozen(_standing)
+
+    async def discard_copy(self) -> None:
+        """Delete what has arrived of a copy."""
+        await _delete(self.incoming)
+
+    async def is_chosen(self) -> bool:
+        """Whether `choice_marker` exists."""
+        return await asyncio.to_thread(os.path.exists, self.choice_marker)
+
+    async def discard_choice(self) -> None:
+        """Delete `choice_marker`."""
+        await _delete(self.choice_marker)
+
+    async def standing_of_copy(self) -> Standing | None:
+        """Return the standing of the complete copy. If this file is damaged, check the whole copy for damage first."""
+        try:
+            return await asyncio.to_thread(inspect, self.incoming, _standing, every_page=bool(self.damage))
+        except HistoryDamaged as error:
+            raise HistoryError("its file is damaged, too") from error
+
+    async def start_empty(self, era: str) -> None:
+        """Put the damaged file aside, and a new one in its place."""
+        try:
+            await asyncio.to_thread(self.incoming.write_bytes, b"")
+        except OSError as error:
+            raise HistoryError(f"can't create {self.incoming}: {error.strerror}") from error
+        await self.replace(era)
+
+    async def replace(self, era: str) -> None:
+        """Put the complete copy of a file of `era` in this one's place. Keep this one as PATH.damaged if it is
+        damaged, or as PATH.old if it may have runs that the copy lacks. Cancelling waits for the end."""
+        replacing = asyncio.create_task(self._replace(era))
+        try:
+            await asyncio.shield(replacing)
+        except asyncio.CancelledError:
+            await asyncio.gather(replacing, return_exceptions=True)
+            raise
+
+    async def _replace(self, era: str) -> None:
+        aside = await self._aside(era)
+        await self._database.close()
+        try:
+            await asyncio.to_thread(self._move, aside)
+            self.damage, self.diverged = "", False
+        except OSError as error:
+            raise HistoryError(f"can't replace the history {self._path}: {error}") from error
+        finally:
+            await self._database.open()
+        self._replaced()
+        if aside:
+            log.warning("the cluster's history has replaced this server's own, which is now in %s", aside)
+
+    async def _aside(self, era: str) -> str:
+        """Return the path under which to keep the file; "" if it has nothing that a file of `era` lacks."""
+        if self.damage:
+            return f"{self._path}.damaged"
+        standing = await self.standing()
+        foreign = standing is None or standing.era != era or self.diverged
+        return f"{self._path}.old" if foreign and await self._database.read(_has_runs) else ""
+
+    def _move(self, aside: str) -> None:
+        """The old file leaves before its write-ahead log, and both before the new file comes. A crash in between leaves
+        no file, so the server copies again."""
+        suffixes = ("", "-wal", "-shm")
+        if aside:
+            for suffix in suffixes:
+                Path(aside + suffix).unlink(missing_ok=True)
+        for suffix in suffixes:
+            old = Path(f"{self._path}{suffix}")
+            if aside and old.exists():
+                old.rename(aside + suffix)
+            old.unlink(missing_ok=True)
+        self._flush_folder()
+        self.incoming.rename(self._path)
+        self._flush_folder()
+
+    def _flush_folder(self) -> None:
+        folder = os.open(self._path.parent, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+
+
+async def _delete(path: Path) -> None:
+    try:
+        await asyncio.to_thread(path.unlink, missing_ok=True)
+    except OSError as error:
+        raise HistoryError(f"can't delete {path}: {error.strerror}") from error
+
+
+# ---- What runs in the database's threads.
+
+
+def _standing(connection: sqlite3.Connection) -> Standing | None:
+    tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE name LIKE 'log%'")}
+    if "log_place" not in tables:
+        return None
+    era, number, size = connection.execute("SELECT era, number, size FROM log_place").fetchone()
+    newest = "SELECT digest FROM log_last JOIN log_place USING (number, size)"
+    last = connection.execute(newest).fetchone() if "log_last" in tables else None
+    return Standing(era, LogPlace(number, size), None if last is None else last[0])
+
+
+def _has_runs(connection: sqlite3.Connection) -> bool:
+    return connection.execute("SELECT 1 FROM execution LIMIT 1").fetchone() is not None
+
+
+def _drop_tables(connection: sqlite3.Connection) -> None:
+    for table in _TABLES:
+        connection.execute(f"DROP TABLE IF EXISTS {table}")
+
+
+def _apply(connection: sqlite3.Connection, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPlace, list[AppliedPart]]:
+    place = LogPlace(*connection.execute("SELECT number, size FROM log_place").fetchone())
+    applied: list[AppliedPart] = []
+    for number, entry in entries:
+        if number > place.number:
+            part = read_part(entry)
+            data = _joined(connection, part)
+            changes = [] if data is None else read_batch(data)
+            applied.append(AppliedPart(part, changes, [_make(connection, change) for change in changes]))
+            place = LogPlace(number, place.after(entry).size)
+    connection.execute("UPDATE log_place SET number = ?, size = ?", (place.number, place.size))
+    if applied:
+        connection.execute(f"CREATE TABLE IF NOT EXISTS log_last ({_TABLES['log_last']})")
+        last = place.number, place.size, digest(entries[-1][1])
+        connection.execute("REPLACE INTO log_last (rowid, number, size, digest) VALUES (1, ?, ?, ?)", last)
+    return place, applied
+
+
+def _joined(connection: sqlite3.Connection, part: BatchPart) -> bytes | None:
+    """Return the whole batch if this part completes it. Otherwise keep the part."""
+    if part.count == 1:
+        return part.data
+    connection.execute("DELETE FROM log_part WHERE server = ? AND batch <> ?", (part.server, part.batch))
+    if part.index < part.count - 1:
+        connection.execute(
+            "REPLACE INTO log_part VALUES (?, ?, ?, ?)", (part.server, part.batch, part.index, part.data)
+        )
+        return None
+    rows = connection.execute("SELECT data FROM log_part WHERE server = ? ORDER BY part", (part.server,)).fetchall()
+    connection.execute("DELETE FROM log_part WHERE server = ?", (part.server,))
+    return b"".join([*(data for (data,) in rows), part.data]) if len(rows) == part.index else None
+
+
+def _make(connection: sqlite3.Connection, change: HistoryChange) -> Result:
+    """Make a change. Every server leaves out an invalid one, or it would stop the log for good."""
+    connection.execute("SAVEPOINT change")
+    try:
+        result: Result = on_connection(change.apply)(connection)
+    except msgspec.MsgspecError:  # a record in this file is damaged
+        raise
+    except _INVALID as error:
+        connection.execute("ROLLBACK TO change")
+        result = HistoryRejected(f"the history can't hold this: {error}")
+    connection.execute("RELEASE change")
+    return result

@@ -1,0 +1,260 @@
+"""What the parts of a server's replication know and share."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import time
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+from urllib.parse import urlsplit
+
+from msgspec.structs import replace
+
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.replication import rules
+from dkronpy.cluster.replication.advice import OTHER_KEY, ClusterView
+from dkronpy.cluster.replication.etcd.local import LocalEtcd
+from dkronpy.cluster.replication.files import DataDirectory, Membership, Stage
+from dkronpy.cluster.replication.other_keys import OtherKeys
+from dkronpy.cluster.replication.rules import EtcdState, Progress, Standing
+from dkronpy.cluster.replication.store import MovableStore
+from dkronpy.cluster.replication.survey import Survey
+from dkronpy.cluster.rpc.channel import Keys
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.store_id import generations
+from dkronpy.storage.catalog.kinds import Growth
+from dkronpy.storage.catalog.mirror import Mirror
+
+log = logging.getLogger(__name__)
+
+TICK: Final = 1.0
+"""Seconds between checks of etcd and the other servers."""
+HURRY: Final = 0.1
+"""The same while a server joins."""
+PATIENCE: Final = 60.0
+"""Seconds that a member waits for absent ones before it takes its turn anyway."""
+_REPORTED_AFTER: Final = 2.0
+"""Seconds that a server waits before it logs why."""
+
+
+def introduction(settings: Settings, stage: Stage, started: int) -> Standing:
+    """Return what a server says about itself whatever its store."""
+    return Standing(settings.node_name, stage, joins=bool(settings.join or settings.retry_join), started=started)
+
+
+def common_settings(settings: Settings) -> dict[str, str]:
+    """Return the settings that must be the same on all servers, without passwords and paths."""
+    history = settings.history_server or settings.history.partition(":")[0]
+    if settings.history_server is not None:  # servers may reach the same database by different names
+        history += f"://…{urlsplit(settings.history).path}"
+    return {"keyspace": settings.keyspace, "history": history}
+
+
+class Situation:
+    """`nodes` returns those that gossip knows, and `now` the time (ns) that the servers agree on. `mirror` has the
+    records of `store`, and has to be set before any other use."""
+
+    mirror: Mirror
+
+    def __init__(
+        self,
+        settings: Settings,
+        nodes: Callable[[], Sequence[Member]],
+        keys: Keys,
+        now: Callable[[], int],
+        other_keys: OtherKeys,
+    ) -> None:
+        self.settings = settings
+        self.name = settings.node_name
+        self.nodes = nodes
+        self.now = now
+        self.directory = DataDirectory(settings.data_dir)
+        self.store = MovableStore()
+        self.etcd = LocalEtcd(settings, self.directory, keys, self.wake)
+        self.survey = Survey(self.name, nodes, keys)
+        self.other_keys = other_keys
+        self.membership = Membership()
+        self.state: EtcdState | None = None
+        """What this server's etcd said last; None if it did not answer."""
+        self.etcd_down = ""
+        """Why this server's etcd does not run."""
+        self.deadlocked = False
+        self.on_disk: Progress | None = None
+        """How new the data in etcd's file is, while there is no majority."""
+        self.caught_up = time.monotonic()
+        """When (monotonic) this member last had everything that the majority had."""
+        self.differs: tuple[str, ...] = ()
+        self.snapshot = 0
+        self.problem = ""
+        """Why this server can't use its store."""
+        self.warnings: dict[str, str] = {}
+        """What else is wrong, by subject."""
+        self._started = time.time_ns()
+        self._woken = asyncio.Event()
+        self._own_turn = asyncio.Lock()
+        self._has_turn = False
+        self._problem_since = 0.0
+        self._logged = ""
+
+    @property
+    def me(self) -> Standing:
+        membership, basis = self.membership, introduction(self.settings, self.membership.stage, self._started)
+        return Standing(
+            basis.name,
+            basis.stage,
+            membership.cluster,
+            membership.generation,
+            membership.era,
+            used=bool(self.mirror.jobs or self.mirror.concurrency_groups) or self._has_other_records(),
+            joins=basis.joins,
+            started=basis.started,
+            url=self.etcd.url,
+            etcd=self.state,
+            serving=self.store.placed,
+            wants_turn=self._own_turn.locked(),
+            has_turn=self._has_turn,
+            snapshot=self.snapshot,
+            problem=self.problem,
+            voters=tuple(membership.voters),
+            seats={seat.name: seat.id for seat in membership.seats},
+            newest=membership.newest,
+            version=membership.version,
+            etcd_down=bool(self.etcd_down),
+            deadlocked=self.deadlocked,
+            progress=self._progress(),
+            lag=time.monotonic() - self.caught_up if self.quorum else 0.0,
+            differs=self.differs,
+            trusts_removed_key=self.etcd.trusts_removed_key,
+            replaceable=self._is_replaceable(),
+        )
+
+    def _progress(self) -> Progress | None:
+        if self.state is None or not self.state.quorum:
+            return self.on_disk
+        cursor = self.mirror.cursor if self.store.placed else None
+        return Progress(self.state.revision, 0 if cursor is None else cursor.value.time)
+
+    def _has_other_records(self) -> bool:
+        """Whether the store may have anything from users that a job directory can't define."""
+        mirror = self.mirror
+        protected = (kind for kind in mirror.keys.kinds.values() if kind.life_cycle.growth is Growth.PROTECTED)
+        chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
+        return not mirror.loaded.is_set() or bool(chosen) or any(map(mirror.table, protected))
+
+    def _is_replaceable(self) -> bool:
+        mirror, stage = self.mirror, self.membership.stage
+        # The job directory of a cluster may be on another member.
+        has_directory = stage is Stage.MEMBER or (stage is Stage.ALONE and self.settings.job_dir is not None)
+        if not has_directory or self._has_other_records() or mirror.jobs_with_source < len(mirror.jobs):
+            return False
+        return all(group.value.source for group in mirror.concurrency_groups.values())
+
+    def view(self, me: Standing | None = None) -> ClusterView:
+        """Return what this server knows of all servers. `me` may say more than the property does."""
+        survey = self.survey
+        me = me or self.me
+        known = self.membership.addresses.keys() | survey.alive().keys()
+        refusing = {name: reason for name, reason in survey.refusing.items() if name in known}
+        unanswered = known - {other.name for other in survey.others}
+        refusing |= dict.fromkeys(self.other_keys.callers_among(unanswered), OTHER_KEY)
+        if me.stranded and not refusing:
+            refusing = dict.fromkeys(self.other_keys.unnamed(), OTHER_KEY)
+        return ClusterView(me, survey.others, survey.silent, refusing)
+
+    @property
+    def quorum(self) -> bool:
+        return self.state is not None and self.state.quorum
+
+    @property
+    def fellows(self) -> list[Standing]:
+        """The other members that answered last."""
+        return rules.fellows(self.me, self.survey.others)
+
+    @property
+    def members(self) -> list[Standing]:
+        return [self.me, *self.fellows]
+
+    def rpc_addresses(self) -> dict[str, str]:
+        """Return the other voters with their RPC addresses; "" if unknown."""
+        known = self.membership.addresses | self.survey.addresses
+        return {name: known.get(name, "") for name in self.membership.voters if name != self.name}
+
+    async def roll_call(self) -> list[Standing]:
+        """Ask all servers, also the members that gossip has not heard of or takes for dead."""
+        return await self.survey.look(self.membership.addresses)
+
+    def record(self, membership: Membership) -> None:
+        """Raises OSError, and then changes nothing."""
+        membership = replace(membership, address=self.settings.advertise_rpc_addr)
+        if membership != self.membership:
+            self.directory.save(membership)
+            self.membership = membership
+
+    def note(self, membership: Membership) -> None:
+        """Record a change that counts even if the disk is full, and that the next start can do without."""
+        try:
+            self.record(membership)
+        except OSError as error:
+            log.warning("can't write cluster.json in %s: %s", self.directory.path, error.strerror)
+            self.membership = membership
+
+    def note_recoveries(self) -> None:
+        """Remember if any node, alive or not, has seen a later recovery of the cluster than this server has."""
+        membership = self.membership
+        heard = [*generations(membership.cluster, self.nodes()).values()]
+        heard += [max(s.generation, s.newest) for s in self.survey.others if s.cluster == membership.cluster]
+        if (newest := max(heard, default=0)) > max(membership.generation, membership.newest):
+            self.note(replace(membership, newest=newest))
+
+    def report(self, problem: str) -> None:
+        """Record why this server can't use its store; "" if it can. Brief problems are not logged."""
+        now = time.monotonic()
+        if problem != self.problem:
+            self.problem, self._problem_since = problem, now
+        if self._logged and not problem:
+            log.info("this server can use its store")
+            self._logged = ""
+        elif problem != self._logged and now - self._problem_since >= _REPORTED_AFTER:
+            log.warning("%s", problem)
+            self._logged = problem
+
+    def warn(self, subject: str, warning: str) -> None:
+        """Record a warning about a subject; "" clears it."""
+        if warning and warning != self.warnings.get(subject):
+            log.warning("%s", warning)
+        self.warnings[subject] = warning
+
+    def wake(self) -> None:
+        """End the current or the next `pause`."""
+        self._woken.set()
+
+    async def pause(self, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._woken.wait()
+        self._woken.clear()
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncGenerator[None]:
+        """Wait until this member may be away for the block, and no other is. The members agree on that without etcd,
+        which takes no writes when it is full: each raises its flag, and then looks for those of the others."""
+        async with self._own_turn:
+            impatient = time.monotonic() + PATIENCE
+            try:
+                while True:
+                    await self.roll_call()
+                    urgent = time.monotonic() > impatient or self.etcd.trusts_removed_key
+                    complete = urgent or not rules.absent(self.membership, self.members)
+                    if complete and rules.is_next(self.me, self.fellows):
+                        self._has_turn = True
+                        await self.roll_call()
+                        if not any(fellow.has_turn for fellow in self.fellows):
+                            break
+                        self._has_turn = False
+                    await asyncio.sleep(random.uniform(HURRY, TICK / 2))
+                yield
+            finally:
+                self._has_turn = False

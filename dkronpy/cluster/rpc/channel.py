@@ -1,0 +1,409 @@
+"""Authenticated channels between nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import hmac
+import os
+import time
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing, asynccontextmanager
+from typing import Any, Generic, TypeVar
+
+import msgspec
+from aiohttp import ClientWebSocketResponse, WSMsgType, web
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST
+
+# ---- Mutual authentication with the cluster's key, and encryption of what follows.
+#
+# Each side sends a nonce. Each proves that it knows the key with an HMAC over the whole greeting (kind of connection,
+# names, versions, both nonces). The two proofs have different labels, so neither can be sent back. The greeting also
+# yields two AES-GCM keys, one per direction. The nonce numbers the frames, so none can be left out, repeated or
+# changed. Without a cluster key (loopback only, or `--allow-unencrypted`), the same messages are exchanged with an
+# empty key, and frames are not encrypted.
+#
+# While the cluster's key is being changed, a node may have several keys. It greets with its primary key and adds a hint
+# that shows which key that is. The other side answers with the same key if it has it. The hint is an HMAC over the
+# greeting's nonce, and reveals nothing without the key. A channel ends when its key is removed.
+#
+# The keys are derived as in HKDF (RFC 5869). AES-GCM is NIST SP 800-38D.
+
+NONCE_BYTES = 32
+
+Keys = Callable[[], Sequence[bytes]]
+"""Returns the cluster's current keys, the primary one first. Empty if the cluster has no key."""
+
+
+class Unauthenticated(Exception):
+    """The peer does not know the cluster key, or a frame was tampered with."""
+
+
+def hint(key: bytes | None, nonce: bytes) -> bytes:
+    """Return a hint by which a node that has the key recognizes it. Empty for no key."""
+    return b"" if key is None else hmac.digest(key, b"dkronpy rpc hint\0" + nonce, hashlib.sha256)[:16]
+
+
+def hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | None:
+    """Return the key that a hint stands for. If it is none of these, return the primary one, which the peer will
+    reject."""
+    for key in keys:
+        if hmac.compare_digest(hint(key, nonce), hint_):
+            return key
+    return primary(keys)
+
+
+def primary(keys: Sequence[bytes]) -> bytes | None:
+    """Return the key to greet with, or None if there is none."""
+    return keys[0] if keys else None
+
+
+class Secret:
+    """What both ends of a connection derive from the cluster's key and the transcript of their greeting."""
+
+    def __init__(self, key: bytes | None, transcript: bytes) -> None:
+        self._root = hmac.digest(b"dkronpy rpc 1", key or b"", hashlib.sha256)
+        self._transcript = transcript
+        self.sealed = key is not None
+
+    def proof(self, side: str) -> bytes:
+        """Return the proof that the `client` or the `server` knows the key."""
+        return self._derive(f"proof {side}")
+
+    def check(self, side: str, proof: bytes) -> None:
+        """Raise Unauthenticated unless this is the proof of that side."""
+        if not hmac.compare_digest(self.proof(side), proof):
+            raise Unauthenticated("the peer does not know this cluster's key: give every node the same --encrypt")
+
+    def seal(self, side: str) -> Seal | None:
+        """Return the encryption of the frames that this side sends, or None if they are not encrypted."""
+        return Seal(self._derive(f"frames {side}")) if self.sealed else None
+
+    def _derive(self, label: str) -> bytes:
+        return hmac.digest(self._root, label.encode() + b"\0" + self._transcript, hashlib.sha256)
+
+
+class Seal:
+    """Encrypts or decrypts the frames of one direction, in order."""
+
+    def __init__(self, key: bytes) -> None:
+        self._cipher = AESGCM(key)
+        self._count = 0
+
+    def close(self, frame: bytes) -> bytes:
+        """Encrypt the next frame."""
+        return self._cipher.encrypt(self._next(), frame, None)
+
+    def open(self, sealed: bytes) -> bytes:
+        """Decrypt the next frame. Raises Unauthenticated if it is not the one that was sent next."""
+        try:
+            return self._cipher.decrypt(self._next(), sealed, None)
+        except InvalidTag:
+            raise Unauthenticated("a frame was changed, repeated or left out on its way") from None
+
+    def _next(self) -> bytes:
+        self._count += 1
+        return self._count.to_bytes(12, "big")
+
+
+# ---- Channels between nodes: authenticated, versioned batches of messages over one WebSocket.
+#
+# A frame is a msgpack array of messages. Sending never blocks: messages are queued, and a writer sends all that are
+# waiting as one frame. A queue that grows beyond its limit ends the channel; the client then connects again.
+
+MAX_FRAME = 4 << 20
+"""Bytes of one frame. A longer one ends the channel."""
+MAX_QUEUE = 128 << 20
+"""Bytes that may wait to be sent. The orders of one step can have 80 MB."""
+SHORT = 16_384
+"""Bytes of a frame that are little to send. Its messages could as well have waited for others."""
+GREETING = 5.0
+"""Seconds that the greeting may take."""
+KEY_CHECK = 5.0
+"""Seconds after which a silent channel notices that its key was removed, so that its client can connect again."""
+
+Socket = ClientWebSocketResponse | web.WebSocketResponse
+In = TypeVar("In")
+
+
+class ChannelError(Exception):
+    """The channel has ended: the peer is gone, has rejected this node, or has sent something invalid."""
+
+
+class UnknownKey(ChannelError):
+    """A client has greeted with a key that this node does not have. Nothing proves that `claimed_name` is its name."""
+
+    def __init__(self, claimed_name: str) -> None:
+        super().__init__(f"{claimed_name[:100]!r} does not know this cluster's key")
+        self.claimed_name = claimed_name
+
+
+class Hello(msgspec.Struct, frozen=True, array_like=True):
+    """The client's greeting: the kind of connection, the protocol versions it speaks, its name, its nonce, and which of
+    the cluster's keys it uses (see `auth.hint`)."""
+
+    kind: str
+    oldest: int
+    newest: int
+    node: str
+    nonce: bytes
+    hint: bytes = b""
+
+
+class Welcome(msgspec.Struct, frozen=True, array_like=True):
+    """The server's answer. A `refusal` ends the channel. `proof` covers the transcript with an empty proof. `time` is
+    the server's clock, in ns since the epoch."""
+
+    version: int
+    node: str
+    nonce: bytes
+    proof: bytes
+    refusal: str = ""
+    time: int = 0
+
+
+class Offset(msgspec.Struct, frozen=True):
+    """How far (ns) the server's clock is ahead of the client's, plus or minus `error`: half of the round trip."""
+
+    ahead: int
+    error: int
+
+
+NO_OFFSET = Offset(0, 0)
+_encode = msgspec.msgpack.Encoder().encode
+_UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
+"""The exceptions of decoding an invalid message."""
+
+
+class Channel(Generic[In]):
+    """A channel after its greeting. `peer` is the name that the other end has proved with the key, `offset` what a
+    client has learned about the server's clock. `revoked` says whether the key has been removed since."""
+
+    def __init__(
+        self,
+        socket: Socket,
+        peer: str,
+        version: int,
+        secret: Secret,
+        side: str,
+        message: Any,
+        offset: Offset = NO_OFFSET,
+        revoked: Callable[[], bool] = lambda: False,
+    ) -> None:
+        other = "server" if side == "client" else "client"
+        self.peer = peer
+        self.version = version
+        self.offset = offset
+        self._socket = socket
+        self._revoked = revoked
+        self._out = secret.seal(side)
+        self._in = secret.seal(other)
+        self._decoder: msgspec.msgpack.Decoder[list[In]] = msgspec.msgpack.Decoder(list[message])
+        self._queue: list[bytes] = []
+        self._queued = 0
+        self._wake = asyncio.Event()
+        self._closed = False
+
+    @property
+    def encrypted(self) -> bool:
+        """Whether nobody else can read the messages."""
+        return self._out is not None or self._socket.get_extra_info("ssl_object") is not None
+
+    def send(self, message: object) -> None:
+        """Queue a message. It is lost if the channel ends first."""
+        if self._closed:
+            return
+        data = _encode(message)
+        self._queue.append(data)
+        self._queued += len(data)
+        if self._queued > MAX_QUEUE:
+            self._closed = True
+        self._wake.set()
+
+    def close(self) -> None:
+        """End the channel, and drop queued messages."""
+        self._closed = True
+        self._wake.set()
+
+    def check_key(self) -> None:
+        """Raise ChannelError if the key was removed. The peer may have no other one."""
+        if self._revoked():
+            raise ChannelError(f"the key of the channel to {self.peer} was removed")
+
+    async def write(self, gather: float = 0.0) -> None:
+        """Send what is queued until the channel ends. After a short frame with several messages, more are likely to
+        follow: let them gather for this long (seconds), which saves both ends work. Raises ChannelError."""
+        try:
+            while not self._closed:
+                await self._wake.wait()
+                self._wake.clear()
+                while self._queue and not self._closed:
+                    self.check_key()
+                    several = len(self._queue) > 1
+                    frame = self._frame()
+                    await self._socket.send_bytes(frame)
+                    if gather and several and len(frame) < SHORT:
+                        await asyncio.sleep(gather)
+        except (ConnectionError, RuntimeError) as error:
+            raise ChannelError(f"{self.peer} is gone: {error}") from error
+        finally:
+            self._closed = True
+            await self._socket.close()
+        raise ChannelError(f"the channel to {self.peer} was closed")
+
+    def _frame(self) -> bytes:
+        size = count = 0
+        for data in self._queue:
+            if count and (size + len(data) > MAX_FRAME // 2 or count == 0xFFFF):
+                break
+            size, count = size + len(data), count + 1
+        body = b"".join(self._queue[:count])
+        del self._queue[:count]
+        self._queued -= size
+        frame = b"\xdc" + count.to_bytes(2, "big") + body  # msgpack's array of up to 65,535 members
+        return frame if self._out is None else self._out.close(frame)
+
+    async def receive(self) -> AsyncGenerator[list[In]]:
+        """Yield the messages of each frame that the peer sends. Raises ChannelError when the channel ends."""
+        while True:
+            try:
+                frame = await self._socket.receive()
+            except (ConnectionError, RuntimeError) as error:
+                raise ChannelError(f"{self.peer} is gone: {error}") from error
+            if frame.type is not WSMsgType.BINARY:
+                raise ChannelError(f"{self.peer} hung up")
+            self.check_key()
+            try:
+                data = frame.data if self._in is None else self._in.open(frame.data)
+                yield self._decoder.decode(data)
+            except (Unauthenticated, *_UNREADABLE) as error:
+                raise ChannelError(f"{self.peer} sent an invalid message: {error}") from error
+
+
+async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather: float = 0.0) -> None:
+    """Send queued messages (see `Channel.write` for `gather`) and handle received ones until the channel ends. Raises
+    ChannelError and what `handle` raises."""
+
+    async def read() -> None:
+        async for messages in channel.receive():
+            for message in messages:
+                handle(message)
+
+    tasks = [asyncio.create_task(channel.write(gather)), asyncio.create_task(read())]
+    try:
+        while not (done := (await asyncio.wait(tasks, timeout=KEY_CHECK, return_when=asyncio.FIRST_COMPLETED))[0]):
+            channel.check_key()
+        for task in done:
+            task.result()
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+@asynccontextmanager
+async def one_by_one(channel: Channel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
+    """Yield the peer's messages, to be read one at a time, and send queued ones during the block. Reading raises
+    ChannelError, also if sending has failed."""
+
+    async def read() -> AsyncGenerator[In]:
+        async for messages in channel.receive():
+            for message in messages:
+                yield message
+
+    writing = asyncio.create_task(channel.write())
+    try:
+        async with aclosing(read()) as messages:
+            yield messages
+    finally:
+        writing.cancel()
+        await asyncio.gather(writing, return_exceptions=True)
+
+
+async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Keys, message: Any) -> Channel[Any]:
+    """Greet as the client. `message` is the union of what the peer may send. Raises ChannelError."""
+    key, nonce = primary(keys()), os.urandom(NONCE_BYTES)
+    hello = _encode(Hello(kind, PROTOCOL_OLDEST, PROTOCOL_NEWEST, node, nonce, hint(key, nonce)))
+    sent = time.time_ns()
+    await socket.send_bytes(hello)
+    welcome = await _receive(socket, Welcome)
+    error = abs(time.time_ns() - sent) // 2
+    if welcome.refusal:
+        raise ChannelError(f"rejected: {welcome.refusal}")
+    secret = Secret(key, hello + _encode(msgspec.structs.replace(welcome, proof=b"")))
+    try:
+        secret.check("server", welcome.proof)
+    except Unauthenticated as error:
+        raise ChannelError(str(error)) from error
+    await socket.send_bytes(secret.proof("client"))
+    offset = Offset(welcome.time - sent - error, error)
+    return Channel(socket, welcome.node, welcome.version, secret, "client", message, offset, _revocation(key, keys))
+
+
+async def answer(
+    socket: web.WebSocketResponse,
+    kind: str,
+    node: str,
+    keys: Keys,
+    message: Any,
+    clock: Callable[[], int] = time.time_ns,
+) -> Channel[Any]:
+    """Answer a greeting as the server. Raises ChannelError."""
+    raw = await _raw(socket)
+    hello = _decode(raw, Hello)
+    version = min(hello.newest, PROTOCOL_NEWEST)
+    refusal = ""
+    if hello.kind != kind:
+        refusal = f"this connection is for {kind}, not {hello.kind[:40]}"
+    elif version < max(hello.oldest, PROTOCOL_OLDEST):
+        ours, theirs = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}", f"{hello.oldest}-{hello.newest}"
+        refusal = f"protocol versions {theirs} are not supported here, only {ours}"
+    welcome = Welcome(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
+    key = hinted_key(keys(), hello.hint, hello.nonce)
+    secret = Secret(key, raw + _encode(welcome))
+    await socket.send_bytes(_encode(msgspec.structs.replace(welcome, proof=secret.proof("server"))))
+    if refusal:
+        raise ChannelError(f"rejected {hello.node[:100]!r}: {refusal}")
+    try:
+        proof = await _raw(socket)
+    except ChannelError as error:
+        if hello.hint != hint(key, hello.nonce):  # such a client hangs up when it has checked this side's proof
+            raise UnknownKey(hello.node) from error
+        raise
+    try:
+        secret.check("client", proof)
+    except Unauthenticated as error:
+        raise ChannelError(f"{hello.node[:100]!r}: {error}") from error
+    return Channel(socket, hello.node, version, secret, "server", message, revoked=_revocation(key, keys))
+
+
+def _revocation(key: bytes | None, keys: Keys) -> Callable[[], bool]:
+    return lambda: key is not None and key not in keys()
+
+
+T = TypeVar("T")
+
+
+async def _receive(socket: Socket, kind: type[T]) -> T:
+    return _decode(await _raw(socket), kind)
+
+
+async def _raw(socket: Socket) -> bytes:
+    try:
+        async with asyncio.timeout(GREETING):
+            frame = await socket.receive()
+    except TimeoutError:
+        raise ChannelError("the peer did not greet in time") from None
+    if frame.type is not WSMsgType.BINARY or len(frame.data) > 4096:
+        raise ChannelError("the peer hung up or did not greet")
+    return frame.data
+
+
+def _decode(data: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.msgpack.decode(data, type=kind)
+    except _UNREADABLE as error:
+        raise ChannelError(f"the peer's greeting can't be read: {error}") from error

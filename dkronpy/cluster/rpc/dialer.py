@@ -1,0 +1,150 @@
+"""Connects to the RPC ports of other nodes, over TLS if this node has a certificate."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Any
+
+from aiohttp import (
+    ClientConnectorError,
+    ClientError,
+    ClientSession,
+    ClientWebSocketResponse,
+    ClientWSTimeout,
+    ServerDisconnectedError,
+    TCPConnector,
+    WSServerHandshakeError,
+)
+
+from dkronpy.cluster.rpc.channel import ChannelError, Keys, greet, one_by_one
+from dkronpy.cluster.rpc.tls import NO_CERTIFICATE, Tls
+from dkronpy.util.net.hosts import join_host_port, split_host_port
+from dkronpy.util.tls.outgoing import reason
+
+log = logging.getLogger(__name__)
+
+CLOSING = ClientWSTimeout(ws_close=1.0)
+
+Dial = Callable[[str, ssl.SSLContext | bool], Awaitable[ClientWebSocketResponse]]
+"""Connects with a scheme, and for https with a TLS context."""
+
+
+class WrongPeer(ChannelError):
+    """Another node of the cluster has the address now."""
+
+
+def open_session() -> ClientSession:
+    """Return a session for a Dialer. By default, aiohttp would allow only 100 connections at a time, but a leader needs
+    one to every node."""
+    return ClientSession(connector=TCPConnector(limit=0))
+
+
+@asynccontextmanager
+async def answered_within(seconds: float, *, too_old: str) -> AsyncGenerator[None]:
+    """Limit the time of a request to another node. Raises ConnectionError with a reason for users, which is `too_old`
+    if the node's release lacks the path."""
+    try:
+        async with asyncio.timeout(seconds):
+            yield
+    except (ChannelError, ClientError, OSError) as error:
+        old = isinstance(error, WSServerHandshakeError) and error.status == 404
+        raise ConnectionError(too_old if old else str(error) or f"no answer within {seconds:.0f} s") from error
+
+
+class Dialer:
+    """Opens WebSockets to other nodes. Nothing else may use `session`."""
+
+    def __init__(self, session: ClientSession, tls: Tls | None = None) -> None:
+        self._session = session
+        self._tls = tls
+        self._plain: set[str] = set()
+        """Addresses that were last reached without TLS although this node has a certificate."""
+
+    @asynccontextmanager
+    async def connect(
+        self, address: str, path: str, *, longest: int, heartbeat: float | None = None
+    ) -> AsyncGenerator[ClientWebSocketResponse]:
+        """Open a WebSocket to `path` at `host:port`, with frames of up to `longest` bytes. With `heartbeat`, send a
+        ping at this interval (s), and close if it is not answered within half of that. Raises ChannelError,
+        ClientError, OSError."""
+        try:
+            place = join_host_port(*split_host_port(address))  # nodes of 0.2 announce IPv6 without brackets
+        except ValueError as error:
+            raise ChannelError(str(error)) from error
+
+        async def dial(scheme: str, context: ssl.SSLContext | bool) -> ClientWebSocketResponse:
+            return await self._session.ws_connect(
+                f"{scheme}://{place}{path}",
+                ssl=context,
+                max_msg_size=longest,
+                heartbeat=heartbeat,
+                timeout=CLOSING,
+            )
+
+        async with await self._reach(address, dial) as socket:
+            yield socket
+
+    async def ask(
+        self,
+        peer: str,
+        address: str,
+        path: str,
+        request: object,
+        *,
+        kind: str,
+        node: str,
+        keys: Keys,
+        reply: Any,
+        longest: int,
+    ) -> Any:
+        """Send one request to `peer` over a new channel, and return its reply, which has the type `reply`. For `kind`,
+        `node` and `keys`, see `greet`. Raises ChannelError, ClientError, OSError."""
+        async with self.connect(address, path, longest=longest) as socket:
+            channel = await greet(socket, kind, node, keys, reply)
+            if channel.peer != peer:
+                raise WrongPeer(f"{address} is {channel.peer}")
+            channel.send(request)
+            async with one_by_one(channel) as replies:
+                return await anext(replies)
+
+    async def _reach(self, address: str, dial: Dial) -> ClientWebSocketResponse:
+        if self._tls is None:
+            return await self._without_tls(address, dial)
+        try:
+            socket = await dial("https", self._tls.connecting)
+        except (WSServerHandshakeError, TimeoutError):
+            raise
+        except (ClientError, OSError) as error:
+            why = _reason(error)
+            if not self._tls.optional:
+                raise ChannelError(f"can't connect to {address} with TLS: {why}") from error
+        else:
+            if address in self._plain:
+                self._plain.remove(address)
+                log.info("the connection to %s now uses TLS", address)
+            return socket
+        socket = await self._without_tls(address, dial)
+        if address not in self._plain:
+            self._plain.add(address)
+            log.warning("the connection to %s does not use TLS: %s", address, why)
+        return socket
+
+    async def _without_tls(self, address: str, dial: Dial) -> ClientWebSocketResponse:
+        try:
+            return await dial("http", True)
+        except WSServerHandshakeError as error:
+            if error.status == NO_CERTIFICATE:
+                raise ChannelError(f"{address} requires TLS: give this node a certificate that it accepts") from error
+            raise
+
+
+def _reason(error: Exception) -> str:
+    if isinstance(error, ServerDisconnectedError):
+        return "it closed the connection: it may have rejected this node's certificate"
+    if not isinstance(error, ClientConnectorError):
+        return str(error)
+    return reason(error.os_error)

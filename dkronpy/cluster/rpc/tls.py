@@ -1,0 +1,223 @@
+"""The RPC port and its TLS."""
+
+from __future__ import annotations
+
+import ssl
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from aiohttp import web
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+
+from dkronpy import __version__
+from dkronpy.util.tls.outgoing import default_context
+from dkronpy.util.tls.pem import BadCertificate, PemFile, check_dates
+from dkronpy.util.tls.port import Expiry, Renewed
+
+# ---- Checks a node's certificate files as other nodes will. Each node is both client and server, so an in-memory TLS
+# connection with itself shows whether others will accept the files.
+
+_INVALID_PURPOSE = 26
+"""OpenSSL's X509_V_ERR_INVALID_PURPOSE."""
+
+
+class RpcTlsFiles:
+    """PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities."""
+
+    def __init__(self, certificate: Path, key: Path, authority: Path) -> None:
+        self.certificate = PemFile("rpc-cert-file", certificate)
+        self.key = PemFile("rpc-key-file", key)
+        self.authority = PemFile("rpc-ca-file", authority)
+
+    def __str__(self) -> str:
+        return f"{self.certificate}, {self.key}, {self.authority}"
+
+    def read(self) -> tuple[bytes, bytes, bytes]:
+        """Return the content of the three files. Raises BadCertificate."""
+        return self.certificate.read(), self.key.read(), self.authority.read()
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """The TLS contexts of a node, and when its certificate and the authority that signed it expire."""
+
+    server: ssl.SSLContext
+    client: ssl.SSLContext
+    expiries: tuple[Expiry, Expiry]
+
+
+def check(files: RpcTlsFiles) -> Credentials:
+    """Read and check the files. Raises BadCertificate."""
+    try:
+        return _check(files)
+    except (OSError, ValueError, UnsupportedAlgorithm) as error:
+        raise BadCertificate(f"{files} can't be used: {error}") from error
+
+
+def _check(files: RpcTlsFiles) -> Credentials:
+    chain, authorities = files.certificate.certificates(), files.authority.certificates()
+    check_dates(f"{files.certificate}: the certificate", chain[0])
+    files.key.check_key_of(files.certificate, chain[0])
+    signers = [authority for authority in authorities if any(_signed(link, authority) for link in chain)]
+    if not signers:
+        raise BadCertificate(
+            f"{files.certificate} was not signed by an authority in {files.authority}:"
+            " add that authority there, or the intermediate certificates to rpc-cert-file"
+        )
+    signer = max(signers, key=lambda authority: authority.not_valid_after_utc)
+    check_dates(f"{files.authority}: the authority of this node's certificate", signer)
+    server, client = _contexts(files)
+    _connect(files, server, client)
+    authority = f"the authority of the RPC certificates, in {files.authority.path},"
+    return Credentials(
+        server,
+        client,
+        (
+            Expiry("node", f"the RPC certificate {files.certificate.path}", chain[0].not_valid_after_utc),
+            Expiry("authority", authority, signer.not_valid_after_utc),
+        ),
+    )
+
+
+def _contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+    server = default_context(files.authority.path, ssl.Purpose.CLIENT_AUTH)
+    client = default_context(files.authority.path)
+    server.verify_mode = ssl.CERT_OPTIONAL  # health probes have no certificate; see tls.py
+    client.check_hostname = False
+    for context in (server, client):
+        context.load_cert_chain(files.certificate.path, files.key.path)
+    return server, client
+
+
+def _connect(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+    """Do a TLS handshake between the two contexts. Raises BadCertificate."""
+    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    ends = [client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)]
+    try:
+        while ends:
+            for end in list(ends):
+                try:
+                    end.do_handshake()
+                    ends.remove(end)
+                except ssl.SSLWantReadError:
+                    pass
+    except ssl.SSLCertVerificationError as error:
+        raise BadCertificate(_reason(files, error)) from error
+
+
+def _reason(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
+    if error.verify_code == _INVALID_PURPOSE:
+        return (
+            f"{files.certificate} is not for servers and clients, and each node is both: make one with"
+            " the extended key usage serverAuth and clientAuth, or with none"
+        )
+    return f"{files} can't be used: {error.verify_message}"
+
+
+def _signed(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (InvalidSignature, TypeError, ValueError):
+        return False
+    return True
+
+
+# ---- The application of the RPC port. `GET /hello` says which node this is and which protocol versions it speaks.
+
+PROTOCOL_OLDEST, PROTOCOL_NEWEST = 1, 1
+"""Versions of the RPC protocol that this release speaks."""
+
+HELLO = "/hello"
+"""The path that says which node this is."""
+
+Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+
+
+def build(node: str) -> web.Application:
+    """Return the application of the RPC port of the node with this name."""
+
+    async def hello(_: web.Request) -> web.Response:
+        return web.json_response(
+            {"node": node, "version": __version__, "protocol": {"oldest": PROTOCOL_OLDEST, "newest": PROTOCOL_NEWEST}}
+        )
+
+    app = web.Application()
+    app.router.add_get(HELLO, hello)
+    return app
+
+
+def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]], **options: Any) -> Handler:
+    """Return a handler that opens a WebSocket, passes it to `serve` and closes it afterwards. `options` are those of
+    aiohttp's WebSocketResponse."""
+
+    async def handle(request: web.Request) -> web.StreamResponse:
+        if "Origin" in request.headers:  # browsers let any page open a WebSocket, also to a node without a key
+            return web.Response(status=403, text="web pages may not use this port")
+        socket = web.WebSocketResponse(**options)
+        try:
+            await socket.prepare(request)
+        except ConnectionError:
+            return web.Response()  # the peer has hung up, and gets nothing
+        try:
+            await serve(socket)
+        finally:
+            await socket.close()
+        return socket
+
+    return handle
+
+
+# ---- TLS between nodes. Each end shows a certificate signed by the cluster's own authority. Names in certificates are
+# not checked: the greeting of a channel proves which node it is.
+
+NO_CERTIFICATE = 403
+"""The HTTP status for clients without a certificate."""
+
+
+class Tls(Renewed[Credentials]):
+    """A node's TLS contexts, from the newest valid files. `optional` also allows nodes without a certificate, while a
+    cluster changes to TLS."""
+
+    def __init__(
+        self, files: RpcTlsFiles, *, optional: bool = False, now: Callable[[], datetime] = lambda: datetime.now(UTC)
+    ) -> None:
+        """Raises BadCertificate."""
+        super().__init__("RPC", files.read, lambda: check(files), now)
+        self.optional = optional
+
+    @property
+    def accepting(self) -> ssl.SSLContext:
+        """The context for connections that are accepted."""
+        return self._held.server
+
+    @property
+    def connecting(self) -> ssl.SSLContext:
+        """The context for connections that this node opens."""
+        return self._held.client
+
+    def refusal(self, request: web.Request) -> web.Response | None:
+        """Admit only nodes with a certificate. Others learn that this node is alive, which is enough for health
+        probes."""
+        if self.optional or request.get_extra_info("peercert"):
+            return None
+        if request.path == HELLO:
+            return web.json_response({"alive": True})
+        return web.json_response(
+            {"error": "only nodes with a certificate of this cluster are allowed"}, status=NO_CERTIFICATE
+        )
+
+    def warnings(self) -> list[str]:
+        warnings = super().warnings()
+        if self.optional:
+            warnings.append("nodes without a certificate are allowed: remove rpc-tls-optional when every node has one")
+        return warnings
+
+
+def load(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> Tls:
+    """Load PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities.
+    Raises BadCertificate."""
+    return Tls(RpcTlsFiles(certificate, key, authority), optional=optional)

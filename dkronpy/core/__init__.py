@@ -1,0 +1,1 @@
+"""Records, schedules and the planner, without I/O, a clock or any feature."""

@@ -1,0 +1,1 @@
+"""The records of roles, credentials and the audit log."""

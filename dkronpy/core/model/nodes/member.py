@@ -1,0 +1,137 @@
+"""The members of the cluster, and the tags by which jobs choose them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import IntEnum, StrEnum
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.options.executors import BUILT_IN
+
+# ---- Members of the cluster.
+
+EXECUTORS: Final = "dkron_executors"
+"""The tag with the names of the executors that a node can run, separated by commas. Those that every node has are not
+among them. One with a leading `-` could run there until lately, and may come back: Docker restarts, for example."""
+
+
+class MemberStatus(IntEnum):
+    """Serf's member states, with serf's numbers."""
+
+    NONE = 0
+    ALIVE = 1
+    LEAVING = 2
+    LEFT = 3
+    FAILED = 4
+
+
+class Member(msgspec.Struct, frozen=True, gc=False):
+    """A node as gossip knows it. `protocol_…` are versions of memberlist's protocol, `delegate_…` those of serf's."""
+
+    name: str
+    addr: str
+    port: int
+    tags: dict[str, str]
+    status: MemberStatus = MemberStatus.ALIVE
+    protocol_min: int = 1
+    protocol_max: int = 5
+    protocol_cur: int = 2
+    delegate_min: int = 2
+    delegate_max: int = 5
+    delegate_cur: int = 4
+    limits: Limits | None = None
+    """What the node lets run, if it has limits. Gossip doesn't know them: `with_limits` adds them."""
+
+    @property
+    def alive(self) -> bool:
+        return self.status is MemberStatus.ALIVE
+
+    @property
+    def is_server(self) -> bool:
+        return self.tags.get("server") == "true"
+
+    @property
+    def executors(self) -> Sequence[str]:
+        """The executors that the node announces: those that it can run now, but other nodes may lack."""
+        return [name for name in self._announced if name[:1] != "-"]
+
+    def can_run(self, executor: str) -> bool:
+        """Whether the node can run jobs with this executor now."""
+        if self.limits is not None and self.limits.executor_refusal(executor):
+            return False
+        return executor in BUILT_IN or executor in self.executors
+
+    def refusal(self, executor: str, config: Mapping[str, str]) -> str:
+        """Return why the node's limits forbid a job with this executor and these options; "" if they don't."""
+        return "" if self.limits is None else self.limits.refusal(executor, config)
+
+    def has_lost(self, executor: str) -> bool:
+        """Whether the node could run jobs with this executor until lately."""
+        return f"-{executor}" in self._announced
+
+    @property
+    def _announced(self) -> Sequence[str]:
+        announced = self.tags.get(EXECUTORS)
+        return announced.split(",") if announced else ()
+
+    def with_status(self, status: MemberStatus) -> Member:
+        """Return the member with another status."""
+        return msgspec.structs.replace(self, status=status)
+
+
+def with_limits(members: Sequence[Member], limits: Mapping[str, Limits]) -> Sequence[Member]:
+    """Return the members with their limits, which are given by name."""
+    if not limits:
+        return members
+    return [msgspec.structs.replace(one, limits=limits[one.name]) if one.name in limits else one for one in members]
+
+
+class PeerState(StrEnum):
+    """The role of a server in the election."""
+
+    LEADER = "leader"
+    """It won the election. The epoch in the store decides who leads."""
+    FOLLOWER = "follower"
+    UNREACHABLE = "unreachable"
+    """The server that answers the request receives no election messages from it."""
+
+
+class Peer(msgspec.Struct, frozen=True, gc=False):
+    """A server that takes part in the election; `address` is its RPC address, `host:port`."""
+
+    node: str
+    address: str
+    state: PeerState
+
+
+# ---- The tags by which jobs choose their nodes.
+
+
+def split_count(value: str) -> tuple[str, int | None]:
+    """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), `web` gives
+    ("web", None).
+
+    Raises ValueError if the text after the last colon is not a whole number."""
+    text, colon, digits = value.rpartition(":")
+    if not colon:
+        return value, None
+    if not (digits.isascii() and digits.isdigit() and len(digits) < 10):
+        raise ValueError(f"the count after the last colon must be a whole number from 0, not {digits[:40]!r}")
+    return text, int(digits)
+
+
+def selects_none(tag: str) -> bool:
+    """Whether a job tag has the count 0. As in Dkron, the job then runs nowhere."""
+    _, colon, digits = tag.rpartition(":")
+    return bool(colon and digits) and not digits.strip("0")
+
+
+def value_of(tag: str) -> str:
+    """Return the value without its count. An invalid count belongs to the value."""
+    try:
+        return split_count(tag)[0]
+    except ValueError:
+        return tag

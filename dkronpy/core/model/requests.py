@@ -1,0 +1,375 @@
+"""The bodies of requests to the API."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from collections.abc import Container, Sequence
+from enum import StrEnum
+from typing import Annotated, Any, Final
+
+import msgspec
+from pydantic import AfterValidator, BeforeValidator, Field
+
+from dkronpy.core.model.auth.credentials import unusable
+from dkronpy.core.model.job import JobState, JobStatus
+from dkronpy.core.model.parameter import Parameter, given
+from dkronpy.core.model.records import TriggerRecord
+from dkronpy.core.model.runs.execution import Execution, Origin, OutputChunk, State, Trigger, Usage
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.environment import as_env
+from dkronpy.core.values.fields import (
+    CHOICE,
+    MAX_ENTRIES,
+    MAX_VALUE,
+    Duration,
+    EnvName,
+    Key,
+    List,
+    Name,
+    SpecError,
+    Text,
+    Time,
+    Value,
+    Values,
+    check_env_value,
+    validated,
+)
+from dkronpy.core.values.scalars import as_json
+from dkronpy.core.values.units import SECOND, parse_duration
+
+# ---- The body of a request that says where jobs without tags run.
+
+
+class Placement(StrEnum):
+    ONE = "one"
+    ALL = "all"
+
+
+class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
+    run_on: Annotated[Placement, CHOICE]
+    jobs: List[Name] = ()
+
+
+# ---- The body of a request that creates or changes many jobs.
+
+
+class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
+    """Jobs, each of which is checked by itself. After a dry run, the client will write the `calendars` (also checked by
+    themselves), `channels` and `secrets` before the jobs that name them."""
+
+    jobs: List[Any]
+    dry_run: bool = False
+    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
+    channels: List[Name] = ()
+    secrets: List[Name] = ()
+
+    def check(self) -> None:
+        if (self.calendars or self.channels or self.secrets) and not self.dry_run:
+            raise ValueError("calendars, channels and secrets are only for dry_run: write them before the jobs")
+
+
+# ---- The counters of a job in a backup, which a restore sets again.
+
+_Count = Annotated[int, Field(ge=0, le=2**53)]
+
+
+class Counters(Document, frozen=True, gc=False, omit_defaults=True):
+    """A missing or zero time means never."""
+
+    success_count: _Count = 0
+    error_count: _Count = 0
+    last_success: Time = None
+    last_error: Time = None
+    missed_count: _Count = 0
+    last_missed: Time = None
+    status: Annotated[JobStatus, CHOICE] = JobStatus.UNTRIGGERED
+
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Leave out Dkron's statuses that are no results."""
+        match data:
+            case {"status": "running" | "untriggered"}:
+                return {**data, "status": None}
+            case _:
+                return data
+
+
+def parse_counters(data: object) -> JobState:
+    """Read the counters in a backup's job. Raises SpecError."""
+    return JobState(**msgspec.structs.asdict(validated(Counters, data)))
+
+
+# ---- Finished executions from another system, as users add them to a job's history.
+
+MAX_OUTPUT: Final = 1 << 20
+"""The most bytes of output in one request. Longer output comes in parts."""
+MAX_DATA: Final = 100_000
+"""The most bytes of `trigger_data` and of `return_data`, as JSON."""
+ENDED: Final = frozenset(state for state in State if state.final and state.ran)
+"""The states of executions that can be added."""
+
+_Run = Annotated[int, Field(ge=1, lt=2**63)]
+_Place = Annotated[int, Field(ge=0, lt=2**50)]
+
+
+def _check_data(value: Any) -> Any:
+    if (size := len(as_json(value).encode())) > MAX_DATA:
+        raise ValueError(f"is too large: {size} bytes as JSON, but at most {MAX_DATA} are kept")
+    return value
+
+
+def _check_digest(text: str) -> str:
+    if text and not re.fullmatch("[0-9a-f]{64}", text):
+        raise ValueError("must be a SHA-256 digest: 64 lower-case hexadecimal digits")
+    return text
+
+
+class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """One execution, with the field names that Dkron and dkronpy use in their responses. `run_id` is the `group` as
+    text. It wins, because some programs round large numbers.
+
+    Without a `state`, the field `success` decides between `success` and `failed`, and an execution that has not
+    finished is `lost`. Output that is not UTF-8 is written in base64. Output of more than `MAX_OUTPUT` bytes comes in
+    parts: each with the whole execution, its `output_offset`, and the size and the digest of all parts together."""
+
+    group: _Run = 0
+    run_id: _Run = 0
+    attempt: Annotated[int, Field(ge=1, lt=10**9)] = 1
+    node_name: Text = ""
+    state: Annotated[State | None, CHOICE] = None
+    success: bool = False
+    started_at: Time = None
+    finished_at: Time = None
+    exit_code: int | None = None
+    error: Value = ""
+    fire_time: Time = None
+    """When it was due. Default: the time of the group."""
+    external_id: Text = ""
+    """The id that the run has in the other system."""
+    trigger: Annotated[Trigger, CHOICE] = Trigger.SCHEDULE
+    trigger_type: Text = ""
+    trigger_description: Text = ""
+    trigger_data: Annotated[dict[Key, Any] | None, AfterValidator(_check_data)] = None
+    env: Values = {}
+    return_data: Annotated[Any, AfterValidator(_check_data)] = None
+    output: str = ""
+    output_base64: str = ""
+    output_offset: _Place = 0
+    output_size: _Place | None = None
+    output_sha256: Annotated[str, AfterValidator(_check_digest)] = ""
+
+    def check(self) -> None:
+        if self.state is not None and self.state not in ENDED:
+            raise ValueError(
+                f"state must be one of {', '.join(sorted(ENDED))}: only executions that have ended can be written"
+            )
+        if self.state is None and self.success and self.finished_at is None:
+            raise ValueError("finished_at is missing: an execution that succeeded has ended")
+
+
+def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | None]:
+    """Read an execution of `job` and its output from a decoded JSON object. Raises SpecError with every problem."""
+    spec = validated(ExecutionSpec, data)
+    group = spec.run_id or spec.group
+    if not group:
+        raise SpecError([("group", "is missing: write the time when the run was due, in ns since 1970")])
+    output = _output(spec)
+    end = spec.output_offset + len(output)
+    size = end if spec.output_size is None else spec.output_size
+    if size < end:
+        raise SpecError([("output_size", f"is {size}, but the output has at least {end} bytes")])
+    state = spec.state
+    if state is None:
+        state = State.LOST if spec.finished_at is None else State.SUCCESS if spec.success else State.FAILED
+    lost = "it had not ended when it was imported" if state is State.LOST else ""
+    execution = Execution(
+        job=job,
+        group=group,
+        attempt=spec.attempt,
+        node=spec.node_name,
+        state=state,
+        trigger=spec.trigger,
+        fire=spec.fire_time or group,
+        decided=group,
+        started=spec.started_at,
+        finished=spec.finished_at,
+        exit_code=spec.exit_code,
+        error=spec.error or lost,
+        env=spec.env,
+        origin=_origin(spec),
+        output_size=size,
+        output_sha256=hashlib.sha256(output).hexdigest() if len(output) == size else spec.output_sha256,
+        return_data="" if spec.return_data is None else as_json(spec.return_data),
+        reported=spec.external_id,
+    )
+    return execution, OutputChunk(*execution.key, spec.output_offset, output) if output else None
+
+
+def _origin(spec: ExecutionSpec) -> Origin | None:
+    """Return the details of the trigger; None if none are given."""
+    if not (spec.trigger_type or spec.trigger_description or spec.trigger_data):
+        return None
+    data = as_json(spec.trigger_data) if spec.trigger_data else ""
+    return Origin(type=spec.trigger_type, description=spec.trigger_description, data=data)
+
+
+def _output(spec: ExecutionSpec) -> bytes:
+    if spec.output and spec.output_base64:
+        raise SpecError([("output_base64", "can't be combined with output: keep one of them")])
+    try:
+        output = base64.b64decode(spec.output_base64, validate=True) if spec.output_base64 else spec.output.encode()
+    except ValueError as error:
+        field = "output_base64" if spec.output_base64 else "output"
+        raise SpecError([(field, f"can't be read: {error}")]) from None
+    if len(output) > MAX_OUTPUT:
+        raise SpecError([("output", f"is too long: at most {MAX_OUTPUT} bytes. Send it in parts, with output_offset")])
+    return output
+
+
+# ---- The body of a request in which a host reports a run.
+
+_ID: Final = re.compile(r"[A-Za-z0-9-]{1,64}")
+
+
+def is_run_id(text: str) -> bool:
+    """Whether a host may give this id to a run."""
+    return _ID.fullmatch(text) is not None
+
+
+def _host(name: str) -> str:
+    if not name.isprintable() or " " in name or "/" in name:
+        raise ValueError("must be a host name, without spaces and slashes")
+    return name
+
+
+class RunSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """A run as its host describes it. Times in ns, by the host's clock."""
+
+    host: Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_host)]
+    started_at: Time = None
+    finished_at: Time = None
+    exit_code: Annotated[int | None, Field(ge=-(2**31), lt=2**32)] = None
+    error: Annotated[str, Field(max_length=MAX_VALUE)] = ""
+    output_size: Annotated[int, Field(ge=0, le=2**53)] = 0
+    cpu_seconds: Annotated[float | None, Field(ge=0, le=10**9)] = None
+    max_memory: Annotated[int | None, Field(ge=0, le=2**53)] = None
+    command: Annotated[str, Field(max_length=MAX_VALUE)] = ""
+    now: Time = None
+    """The host's time when it sent the request. It shows by how much the host's clock is wrong."""
+
+    def check(self) -> None:
+        if self.exit_code is not None and self.finished_at is None:
+            raise ValueError("exit_code needs finished_at: a run that has not ended has none")
+        if self.max_memory is not None and self.cpu_seconds is None:
+            raise ValueError("max_memory needs cpu_seconds")
+
+    @property
+    def usage(self) -> Usage | None:
+        """What it has used; None if that is unknown."""
+        return None if self.cpu_seconds is None else Usage(round(self.cpu_seconds * SECOND), self.max_memory)
+
+
+# ---- The body of a request for a token.
+
+MAX_ROLES: Final = 20
+
+
+class TokenSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """A new token, which is valid until a time, for a while, or for ever."""
+
+    name: Name
+    roles: Annotated[List[Name], Field(min_length=1, max_length=MAX_ROLES)]
+    expires_at: Time = None
+    expires_in: Duration | None = None
+
+    def check(self) -> None:
+        if self.expires_at is not None and self.expires_in is not None:
+            raise ValueError("expires_at and expires_in exclude each other: give one of them")
+        if self.expires_in is not None and self.expires_in < SECOND:
+            raise ValueError("expires_in must be at least 1s")
+
+    def expires(self, now: int) -> int:
+        """Return when the token expires (ns); 0: never."""
+        return self.expires_at or (0 if self.expires_in is None else now + self.expires_in)
+
+
+# ---- The bodies of requests to run a job, and of requests for signed links that run it.
+
+MAX_ENV: Final = 64_000
+"""The most bytes in the environment given with a trigger."""
+PAST: Final = 60 * SECOND
+"""A requested time that is at most this long ago (ns) means now, because clocks differ."""
+LINK_VALID: Final = parse_duration("7d")
+"""How long (ns) a link is valid by default."""
+
+Type = Annotated[str, Field(max_length=100), AfterValidator(check_env_value)]
+
+
+class TriggerSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """A request to run a job; `at` in ns, None for now."""
+
+    at: Time = None
+    type: Type = ""
+    description: Text = ""
+    parameters: Annotated[dict[Key, Any], Field(max_length=MAX_ENTRIES)] = {}
+    env: Annotated[dict[EnvName, Annotated[str, AfterValidator(check_env_value)]], BeforeValidator(as_env)] = {}
+
+
+class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
+    """A request for a link. A link's run starts when the link is used, so `at` is rejected."""
+
+    valid_for: Duration = LINK_VALID
+    once: bool = False
+
+    def check(self) -> None:
+        if self.at is not None:
+            raise ValueError("at is not allowed: the run starts when the link is used")
+        if self.valid_for < SECOND:
+            raise ValueError("valid_for must be at least 1s")
+
+
+def parse_trigger(data: object) -> TriggerSpec:
+    """Read a request from a decoded JSON object. Raises SpecError."""
+    spec = validated(TriggerSpec, data)
+    _check_size(spec.env)
+    return spec
+
+
+def given_with(usable: Container[str], parameters: Sequence[Parameter], spec: TriggerSpec) -> dict[str, str]:
+    """Return the environment that a request gives its run. It may only name the `usable` secrets. Raises SpecError."""
+    env = given(parameters, spec.parameters, spec.env)
+    if errors := unusable(env, usable):
+        raise SpecError(errors)
+    return env
+
+
+def _check_size(env: dict[str, str]) -> None:
+    if sum(len(name) + len(value.encode()) for name, value in env.items()) > MAX_ENV:
+        raise SpecError([("env", f"is too large: at most {MAX_ENV} bytes")])
+
+
+def to_trigger(
+    spec: TriggerSpec,
+    parameters: Sequence[Parameter],
+    *,
+    now: int,
+    by: str,
+    kind: Trigger = Trigger.MANUAL,
+    data: str = "",
+    past: bool = False,
+    usable: Container[str] = (),
+) -> TriggerRecord:
+    """Return the record of a request made at `now` (ns) for a job with these parameters. With `past`, the requested
+    time may be long ago, and is kept as the time when the run was due. The environment may only name the `usable`
+    secrets.
+
+    Raises SpecError for values that do not match the parameters, and for a time in the past."""
+    env = given_with(usable, parameters, spec)
+    _check_size(env)
+    at = now if spec.at is None else spec.at
+    if at < now - PAST and not past:
+        raise SpecError([("at", "is in the past: write a later time, or leave it out to run now")])
+    at = at if past else max(at, now)
+    return TriggerRecord(at, kind, by, env, now, spec.type, spec.description, data)

@@ -1,0 +1,81 @@
+"""A job's own limits for its history.
+
+Each limit may be `none`. A limit of 0 is rejected: it would delete every run, although 0 means "no limit" elsewhere. An
+older version may have stored a 0, which counts as no limit.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final
+
+import msgspec
+from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapValidator
+
+from dkronpy.core.values.document import Document, Shown
+from dkronpy.core.values.fields import Duration, Size
+from dkronpy.core.values.units import format_duration, format_size
+
+NO_LIMIT: Final = 1 << 62
+"""An age (ns) or a size (bytes) that nothing reaches. Its sum with a time still fits into 64 bits."""
+MOST_RUNS: Final = 10**9
+"""More runs than any history can hold of a job."""
+
+
+def _or_none(no_limit: int) -> WrapValidator:
+    """Read `none` as the number `no_limit`, and reject 0."""
+
+    def read(value: Any, parse: ValidatorFunctionWrapHandler) -> int:
+        if value == "none":
+            return no_limit
+        if (type(value) is int and not value) or (amount := parse(value)) == 0:
+            raise ValueError(f"{value!r} would keep nothing: write none for no limit")
+        return amount
+
+    return WrapValidator(read)
+
+
+def _runs_text(count: int) -> int:
+    return count or MOST_RUNS
+
+
+def _age_text(ns: int) -> str:
+    return "none" if ns in (0, NO_LIMIT) else format_duration(ns)
+
+
+def _size_text(size: int) -> str:
+    return "none" if size in (0, NO_LIMIT) else format_size(size)
+
+
+_RUNS_SCHEMA: Final = {
+    "anyOf": [{"type": "integer", "minimum": 1, "maximum": MOST_RUNS}, {"type": "string", "enum": ["none"]}]
+}
+_Runs = Annotated[
+    int, Field(ge=1, le=MOST_RUNS), _or_none(MOST_RUNS), Shown(_runs_text), WithJsonSchema(_RUNS_SCHEMA, "validation")
+]
+_Age = Annotated[Duration, _or_none(NO_LIMIT), Shown(_age_text)]
+_Size = Annotated[Size, _or_none(NO_LIMIT), Shown(_size_text)]
+
+
+class Kept(Document, frozen=True, gc=False, omit_defaults=True):
+    """The job's own limits, each of which may be `none`. Missing limits are taken from the servers' settings."""
+
+    count: _Runs | None = None
+    """How many runs to keep."""
+    age: _Age | None = None
+    size: _Size | None = None
+    """How much output to keep, such as 500MB."""
+    failed_count: _Runs | None = None
+    """How many failed runs to keep."""
+    failed_age: _Age | None = None
+    output: _Size | None = None
+    """How much of each output to keep, from its end."""
+
+
+_NO_LIMITS: Final = Kept(MOST_RUNS, NO_LIMIT, NO_LIMIT, MOST_RUNS, NO_LIMIT, NO_LIMIT)
+
+
+def limits(kept: Kept) -> dict[str, int]:
+    """Return the limits that the job sets itself, under the field names of
+    `dkronpy.storage.history.contract.Retention`."""
+    fields = msgspec.structs.asdict(kept)
+    return {name: value or getattr(_NO_LIMITS, name) for name, value in fields.items() if value is not None}

@@ -1,0 +1,373 @@
+"""Executions."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.options.checks import CheckStatus
+
+# ---- What the processes of an execution have used.
+
+
+class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """Processor time (ns), and the peak memory (bytes) of the largest process; None if that is unknown."""
+
+    cpu: int
+    max_memory: int | None = None
+
+    def joined(self, other: Usage | None) -> Usage:
+        """Return the usage of both."""
+        if other is None:
+            return self
+        return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
+
+
+# ---- The runs of parents that have started a run. They are here because the runner must not load the checks of a job's
+# dependencies.
+
+
+class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A parent's run that has started a run, or that waits for those of the other parents. `at` (ns) is when it
+    ended."""
+
+    job: str
+    group: int
+    at: int = 0
+
+
+# ---- Executions: one for each node and attempt of a run, or one for a fire that was skipped or missed.
+
+
+class State(StrEnum):
+    """The state of an execution. The last seven are final."""
+
+    QUEUED = "queued"
+    """A retry whose order is sent at `not_before`, or a run (attempt 0, no node) that waits because of its `reason`."""
+    DISPATCHED = "dispatched"
+    """Ordered, but its node has not yet reported that it started."""
+    RUNNING = "running"
+    """Its node has started it."""
+    SUCCESS = "success"
+    FAILED = "failed"
+    TIMED_OUT = "timed_out"
+    """Ended because it ran longer than its timeout."""
+    KILLED = "killed"
+    """Ended on request, or because it used more memory than allowed."""
+    LOST = "lost"
+    """Its result is unknown, because its node or runner disappeared. If the node returns with a result, that replaces
+    this state."""
+    SKIPPED = "skipped"
+    """The fire was due, but the leader decided not to run it; `reason` says why."""
+    MISSED = "missed"
+    """It could not start in time."""
+
+    @property
+    def final(self) -> bool:
+        """Whether the execution has ended. Only `lost` can still be replaced, by the actual result."""
+        return self._value_ not in _OPEN
+
+    @property
+    def ran(self) -> bool:
+        """Whether a process may have run: all states except `skipped` and `missed`."""
+        return self._value_ not in _NEVER_RAN
+
+
+_OPEN = frozenset(state.value for state in (State.QUEUED, State.DISPATCHED, State.RUNNING))
+"""Plain strings, because they are faster to look up: planning checks every execution."""
+_NEVER_RAN = frozenset(state.value for state in (State.SKIPPED, State.MISSED))
+
+
+class Trigger(StrEnum):
+    """What started a run."""
+
+    SCHEDULE = "schedule"
+    MANUAL = "manual"
+    """Started by a person, through the API or the command line."""
+    PARENT = "parent"
+    """The parents' runs met the job's conditions."""
+    BACKFILL = "backfill"
+    """A fire of the past, run on request."""
+    CREATE = "create"
+    """`?runoncreate`."""
+    FILE = "file"
+    """A file in a server's trigger directory."""
+    LINK = "link"
+    """A signed link."""
+
+
+OF_FIRES = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
+"""The triggers whose runs belong to a fire."""
+BY_HAND = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
+"""The triggers with which people try a job, or make up for its runs."""
+
+
+class Reason(StrEnum):
+    """Why a fire was skipped or missed, or why a run is waiting."""
+
+    OVERLAP = "overlap"
+    """An earlier run of the job is in flight, and the job forbids overlap."""
+    PAUSED = "paused"
+    """All scheduling was paused."""
+    EXCLUDED = "excluded"
+    """A calendar or a blackout excludes that time."""
+    NO_TARGET = "no_target"
+    """No live node has the job's tags, can run its executor and allows it. `error` names the nodes that were away, the
+    executor, or the nodes whose limits forbid the job."""
+    OUTSIDE_WINDOW = "outside_window"
+    """The fire was decided later than the catch-up window allows."""
+    SUPERSEDED = "superseded"
+    """There was a newer fire, and the job only runs the newest because of its catch-up policy `latest` or its
+    `concurrency`."""
+    NOT_WANTED = "not_wanted"
+    """The fire was decided late, and the job's catch-up policy is `none`."""
+    TOO_MANY_TARGETS = "too_many_targets"
+    """More nodes have the job's tags than one run can use."""
+    QUEUE_FULL = "queue_full"
+    """The job's queue is full."""
+    GROUP_FULL = "group_full"
+    """All places in the job's concurrency groups are taken. Only waiting runs have this reason."""
+    CANCELLED = "cancelled"
+    """It was cancelled while it waited."""
+    DELETED = "deleted"
+    """The job was deleted while it waited."""
+    NO_REPORT = "no_report"
+    """The job runs elsewhere, and no host reported the run in time. A waiting fire has this reason, too."""
+    DISABLED = "disabled"
+    """Its parents' runs would have started it, but the job is disabled, or outside `starts_at` and `expires_at`."""
+    SHADOW = "shadow"
+    """The job is a shadow. The obstacle says where it would have run, or why it would not."""
+
+
+_LEFT_OUT = frozenset(
+    {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED, Reason.NO_REPORT}
+)
+
+
+class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What is in the way of a run that waits or did not take place. It is one of these things; runs are named by their
+    groups."""
+
+    in_flight: int = 0
+    """An earlier run that has not ended."""
+    ahead: int = 0
+    """A run that is ahead in the queue."""
+    newer: int = 0
+    """The run that replaced it."""
+    full_groups: tuple[str, ...] = ()
+    """The job's concurrency groups, of which none has a free place."""
+    calendar: str = ""
+    """The calendar that excludes the fire."""
+    blackout: bool = False
+    """Whether a blackout of the job excludes the fire."""
+    executor: str = ""
+    """The job's executor, which no node can run."""
+    tagged: bool = False
+    """With `executor`: whether only nodes with the job's tags count."""
+    refusals: str = ""
+    """With `executor`: the nodes whose limits forbid the job, and why, in words."""
+    nodes: tuple[str, ...] = ()
+    """The nodes on which a shadow would have run."""
+    otherwise: str = ""
+    """The reason why a shadow would not have run anyway."""
+
+
+class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Who triggered a run, when (`asked`, ns), and the details they gave. `type` is free text; "" means the kind of
+    trigger. `data` is a JSON object with further details, or ""."""
+
+    by: str = ""
+    asked: int = 0
+    type: str = ""
+    description: str = ""
+    data: str = ""
+    parents: tuple[ParentRun, ...] = ()
+    """The parents' runs that started it."""
+
+
+class Declined(msgspec.Struct, frozen=True, gc=False):
+    """A node that had an order and never started it, and why."""
+
+    node: str
+    reason: str
+
+
+RECALLED: Final = "it was not started again, because its node had run it before; only the state of that run is known"
+"""The `error` of a result that a node has recalled for a store that went back to older data. Leaders recognize such
+results by this text."""
+
+
+class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """One execution. Times in ns since the epoch.
+
+    `group` identifies the run within the job. It is the nominal time of the fire or the time of the trigger, plus as
+    many ns as it takes to be unique. `(job, group, attempt, node)` is the key. No key is ever started twice.
+
+    A skipped or missed fire has attempt 0 and no node. With `count` > 1, the record stands for all fires of the job
+    from `group` to `last`. If one of several nodes was away, only its execution is `missed`."""
+
+    job: str
+    group: int
+    attempt: int = 0
+    node: str = ""
+    state: State = State.DISPATCHED
+    reason: str = ""
+    trigger: Trigger = Trigger.SCHEDULE
+    fire: int = 0
+    """The nominal time: when it should have started."""
+    decided: int = 0
+    """When the leader decided it."""
+    not_before: int = 0
+    """For a retry, and for a run that has waited: when its order is sent. For a run that still waits for a node: when
+    it gives up."""
+    waited_for: str = ""
+    """For a run that had to wait between `decided` and `not_before`: the last reason for that."""
+    started: int | None = None
+    finished: int | None = None
+    exit_code: int | None = None
+    """The exit status of the process; 128 + signal if a signal ended it. The http executor writes the HTTP status to
+    the output instead."""
+    error: str = ""
+    """Why it failed, if the exit code does not say: it could not start, ran out of memory, or was lost with its
+    node."""
+    ended_by: str = ""
+    """Who asked to end it, or to cancel it while it waited."""
+    epoch: int = 0
+    spool: str = ""
+    """The id of the spool that its order names; empty until the order is sent."""
+    env: dict[str, str] = {}
+    """The variables given by its trigger or schedule, and the job's parameters."""
+    origin: Origin | None = None
+    """Details of its trigger; None for a fire of the schedule."""
+    retry_of: str = ""
+    """For a retry on another node: the node of the previous attempt."""
+    output_size: int = 0
+    """The number of bytes written."""
+    output_sha256: str = ""
+    """The digest of all bytes written, in hex; empty while it runs."""
+    return_data: str = ""
+    """Data that the job returned in addition to its output, as JSON, or empty."""
+    usage: Usage | None = None
+    """What its processes have used; None if that is unknown."""
+    check: CheckStatus = CheckStatus.NONE
+    """The result of the check; empty if the job is not a check."""
+    last: int = 0
+    count: int = 1
+    concurrency_group: str = ""
+    """The concurrency group in which the run holds a place while it is in flight."""
+    replaced: tuple[str, ...] = ()
+    """States that a later result replaced, oldest first: `lost at <ns>: <error>`."""
+    reported: str = ""
+    """For a run elsewhere: the id that its host gave it. `node` names the host, which need not be a member."""
+    makes_up_for: int = 0
+    """The group of the missed fire that this run, which was reported late, replaces in the history; 0: none."""
+    obstacle: Obstacle | None = None
+    """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
+    output_marks: bytes = b""
+    """When the lines of its output were written, as encoded `OutputMarks`. Empty if that is unknown."""
+    declined: tuple[Declined, ...] = ()
+    """The nodes that had this attempt before `node` and could not start it, in that order."""
+
+    @property
+    def key(self) -> tuple[str, int, int, str]:
+        """(job, group, attempt, node)."""
+        return (self.job, self.group, self.attempt, self.node)
+
+    @property
+    def id(self) -> str:
+        """`{group}-{attempt}-{node}`, or `{group}-0` for a fire that did not run."""
+        return execution_id(self.group, self.attempt, self.node)
+
+    @property
+    def outline(self) -> Execution:
+        """The execution without the details of its result, for a store that has no room for them."""
+        return msgspec.structs.replace(
+            self,
+            error="",
+            ended_by="",
+            spool="",
+            output_sha256="",
+            return_data="",
+            usage=None,
+            replaced=(),
+            obstacle=None,
+            output_marks=b"",
+            declined=(),
+        )
+
+    @property
+    def trigger_type(self) -> str:
+        """The type given with the trigger, or else the trigger's kind."""
+        return self.origin.type if self.origin is not None and self.origin.type else self.trigger.value
+
+    @property
+    def delay(self) -> int | None:
+        """How long (ns) after it was due the run started. None if it has not started, for retries, and for backfills,
+        which run past fires."""
+        if self.attempt != 1 or self.started is None or self.trigger is Trigger.BACKFILL:
+            return None
+        return max(self.started - (self.fire or self.group), 0)
+
+    @property
+    def start_delay(self) -> int | None:
+        """The delay of a scheduled run. None for runs that something else has triggered."""
+        return self.delay if self.trigger is Trigger.SCHEDULE else None
+
+    @property
+    def success(self) -> bool:
+        return self.state is State.SUCCESS
+
+    @property
+    def recalled(self) -> bool:
+        """Whether its result had been recorded before, and its node has only recalled the state."""
+        return self.error.startswith(RECALLED)
+
+    @property
+    def unsent(self) -> bool:
+        """Whether its order is still unsent, because its node had no session when it was decided."""
+        return self.state is State.DISPATCHED and not self.spool
+
+    @property
+    def left_out(self) -> bool:
+        """Whether it should have run but did not: no suitable node was available, or it was too late."""
+        return not self.state.ran and self.reason in _LEFT_OUT
+
+    @property
+    def waits(self) -> bool:
+        """Whether it is the placeholder of a run that waits for its turn or for a node. No node has been chosen yet."""
+        return self.state is State.QUEUED and not self.attempt
+
+
+def execution_id(group: int, attempt: int, node: str) -> str:
+    """Return the id that users see. It is unique within a job."""
+    return f"{group}-{attempt}-{node}" if node else f"{group}-{attempt}"
+
+
+def parse_execution_id(text: str) -> tuple[int, int, str]:
+    """Return (group, attempt, node) of an id made by `execution_id`. Raises ValueError for anything else."""
+    group, _, rest = text.partition("-")
+    attempt, _, node = rest.partition("-")
+    if not (
+        group.isascii()
+        and group.isdigit()
+        and attempt.isascii()
+        and attempt.isdigit()
+        and len(group) < 20
+        and int(group) < 1 << 63
+        and len(attempt) < 10
+    ):
+        raise ValueError(f"not an execution id: {text[:80]!r}; it is <group>-<attempt>-<node>")
+    return int(group), int(attempt), node
+
+
+class OutputChunk(msgspec.Struct, frozen=True, gc=False):
+    """A piece of an execution's output; `offset` counts bytes from the first byte of the output."""
+
+    job: str
+    group: int
+    attempt: int
+    node: str
+    offset: int
+    data: bytes

@@ -1,0 +1,132 @@
+"""How an execution failed, why a fire did not run, why a run waits, and what to do about it, in words."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable
+from typing import Final
+
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
+
+VERBS: Final = {
+    State.FAILED: "failed",
+    State.TIMED_OUT: "timed out",
+    State.KILLED: "was killed",
+    State.LOST: "was lost",
+}
+"""What happened to an execution that ran but did not succeed."""
+REPLACED: Final = "a newer run replaced it"
+"""The `error` of an execution that the leader has killed for a newer run."""
+NO_NODE: Final = "no live node"
+_REASONS: Final[dict[str, str]] = {
+    Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",
+    Reason.PAUSED: "all scheduling was paused",
+    Reason.EXCLUDED: "a calendar or a blackout excludes that time",
+    Reason.NO_TARGET: f"{NO_NODE} had the job's tags",
+    Reason.OUTSIDE_WINDOW: "no server could start it in time, and then it was too late for the job's catch-up window",
+    Reason.SUPERSEDED: "{newer} replaced it, and the job only runs the newest",
+    Reason.NOT_WANTED: "it could not start on time, and the job's catch-up policy allows no late runs",
+    Reason.TOO_MANY_TARGETS: "more nodes had the job's tags than a run can use: limit them with a count, as in web:10",
+    Reason.QUEUE_FULL: "as many runs as the job's queue_limit allows were already waiting",
+    Reason.GROUP_FULL: "all places in its concurrency groups are taken, or promised to runs that came first",
+    Reason.CANCELLED: "it was cancelled while it waited",
+    Reason.DELETED: "the job was deleted while it waited",
+    Reason.NO_REPORT: "no host reported a run in time",
+    Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
+    Reason.SHADOW: "the job was a shadow",
+}
+_WAITING: Final[dict[str, str]] = {
+    **_REASONS,
+    Reason.OVERLAP: "{earlier} is still running",
+    Reason.NO_TARGET: f"{NO_NODE} has the job's tags",
+    Reason.NO_REPORT: "no host has reported a run yet",
+}
+"""The words for runs that wait."""
+_DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
+"""Reasons whose records name nodes."""
+_SELF_EXPLAINING: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
+"""Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
+_EXIT_CODES: Final = {126: "the command is not executable", 127: "the command was not found"}
+_IF_URGENT: Final = "If its work can't wait, run the job now."
+_ADVICE: Final[dict[str, str]] = {
+    Reason.OVERLAP: "Check whether the earlier run hangs.",
+    Reason.PAUSED: "Resume scheduling when you are ready.",
+    Reason.NO_TARGET: "Start a node that can run it, or change the job's tags.",
+    Reason.QUEUE_FULL: "Check why its runs take so long.",
+    Reason.NO_REPORT: "Check that its host is up, and that its crontab still has the job.",
+    Reason.OUTSIDE_WINDOW: f"{_IF_URGENT} A longer catchup window lets such runs start late.",
+    Reason.NOT_WANTED: f"{_IF_URGENT} With another catchup policy, such runs start late.",
+    Reason.SHADOW: "",
+}
+
+
+def as_error(obstacle: Obstacle) -> str:
+    """Return the `error` of a record with this obstacle."""
+    if obstacle.nodes:
+        return f"it would have run on {', '.join(obstacle.nodes)}"
+    if obstacle.otherwise:
+        return f"it would not have run anyway: {why(Execution('', 0, state=State.SKIPPED, reason=obstacle.otherwise))}"
+    if obstacle.in_flight:
+        return f"run {obstacle.in_flight} is in flight"
+    if obstacle.ahead:
+        return f"run {obstacle.ahead} is ahead of it in the queue"
+    if obstacle.newer:
+        return f"run {obstacle.newer} replaced it"
+    if obstacle.full_groups:
+        return f"no free place in {', '.join(obstacle.full_groups)}"
+    if obstacle.executor:
+        what = f"it: {obstacle.refusals}" if obstacle.refusals else obstacle.executor
+        return f"{NO_NODE} {'with its tags ' if obstacle.tagged else ''}can run {what}"
+    return f"{excluder(obstacle.calendar)} excludes it"
+
+
+def excluder(calendar: str) -> str:
+    """Return what excludes a fire: this calendar, or without one a blackout."""
+    return f"calendar {calendar}" if calendar else "a blackout of the job"
+
+
+def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
+    """Return the reason in words, with its details if there are any. `name_run` says how to call another run of the
+    job, by its group. A reason that only another version knows is returned unchanged."""
+    obstacle, reason, error = execution.obstacle or Obstacle(), execution.reason, execution.error
+    if obstacle.calendar or obstacle.blackout:
+        return f"{excluder(obstacle.calendar)} excludes that time"
+    if obstacle.full_groups and reason == Reason.GROUP_FULL:
+        return f"all places in {', '.join(obstacle.full_groups)} are taken"
+    if obstacle.ahead and name_run:
+        return f"{name_run(obstacle.ahead)} {'comes first' if execution.waits else 'was already waiting'}"
+    if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING)):
+        return error
+    if (template := (_WAITING if execution.waits else _REASONS).get(reason)) is None:
+        return reason
+    words = template.format(
+        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else "an earlier run",
+        newer=name_run(obstacle.newer) if name_run and obstacle.newer else "a newer run",
+    )
+    return f"{words} ({error})" if error and reason in _DETAILED else words
+
+
+def advice(reason: str) -> str:
+    """Return what to do about a run that did not take place."""
+    return _ADVICE.get(reason, _IF_URGENT)
+
+
+def failure(execution: Execution) -> str:
+    """Return why an execution failed."""
+    if execution.state is State.MISSED:
+        return execution.error or why(execution)
+    code = execution.exit_code
+    if execution.error or code is None or execution.state is not State.FAILED:
+        return execution.error
+    if execution.check:
+        return f"{execution.check} (exit code {code})"
+    meaning = _EXIT_CODES.get(code) or ending_signal(code)
+    return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
+
+
+def ending_signal(exit_code: int) -> str:
+    """Say which signal an exit code stands for; nothing if there is none."""
+    try:
+        return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""
+    except ValueError:
+        return ""

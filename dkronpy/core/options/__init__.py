@@ -1,0 +1,1 @@
+"""The options of executors and processors."""

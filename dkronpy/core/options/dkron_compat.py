@@ -1,0 +1,153 @@
+"""The options of executors and processors that Dkron runs with, although they are invalid here.
+
+Each gets the value that has the same effect. Options with which every run of Dkron fails stay as they are."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple, cast
+
+import msgspec
+
+from dkronpy.core.options.http import parse_codes
+from dkronpy.core.values.environment import environment_text, parse_environment, secrets_in
+from dkronpy.core.values.scalars import as_switch
+from dkronpy.core.values.units import parse_duration
+
+Notes = list[tuple[str, str]]
+"""What was ignored or changed, as (field, message). Messages have no values of options, which may be secrets."""
+
+
+class Amendment(NamedTuple):
+    """The text that replaces an option (None: it is left out), and why."""
+
+    text: str | None
+    message: str
+
+
+_Rule = Callable[[str], Amendment | None]
+
+
+def lenient_config(executor: str, config: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
+    """Return an `executor_config` as Dkron uses it, and add what differs to `notes`."""
+    options = _amended("executor_config", config, _RULES.get(executor, {}), notes)
+    for option, needed in _USELESS_ALONE.get(executor, ()):
+        if options.get(option) and not options.get(needed):
+            del options[option]
+            notes.append((f"executor_config.{option}", f"is ignored without {needed}: write both or none"))
+    return options
+
+
+def lenient_processor(name: str, options: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
+    """Return the options of a processor as Dkron uses them, and add what differs to `notes`."""
+    return _amended(f"processors.{name[:80]}", options, {"forward": _off, "onSuccess": _off}, notes)
+
+
+def _amended(path: str, options: Mapping[str, Any], rules: Mapping[str, _Rule], notes: Notes) -> dict[str, Any]:
+    kept: dict[str, Any] = {}
+    for name, value in options.items():
+        if value is None or not name:
+            amendment = Amendment(None, "is null, so it is ignored" if name else "has no name, so it is ignored")
+        else:
+            amendment = rules[name](value) if name in rules and value and isinstance(value, str) else None
+        if amendment is None:
+            kept[name] = value
+            continue
+        notes.append((f"{path}.{name[:80]}", amendment.message))
+        if amendment.text is not None:
+            kept[name] = amendment.text
+    return kept
+
+
+def _reads(parse: Callable[[str], object], text: str) -> bool:
+    try:
+        parse(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _is_switch(text: str) -> bool:
+    return isinstance(as_switch(text), bool) or bool(secrets_in(text))
+
+
+def _off(text: str) -> Amendment | None:
+    if _is_switch(text):
+        return None
+    return Amendment(None, "is neither true nor false, so it is ignored: write true or false")
+
+
+def _on(text: str) -> Amendment | None:
+    if _is_switch(text):
+        return None
+    return Amendment("true", "is neither true nor false, so it counts as true: write true or false")
+
+
+def _env(text: str) -> Amendment | None:
+    if "\0" in text or _reads(lambda text: parse_environment(environment_text(text)), text):
+        return None
+    parts = [part.partition("=") for part in text.split(",")]
+    variables = {name: value for name, equals, value in parts if name and equals}
+    message = "is split at every comma, and what is not NAME=VALUE is ignored: write env as an object"
+    return Amendment(environment_text(variables) if variables else None, message)
+
+
+def _headers(text: str) -> Amendment | None:
+    fix = 'write a JSON list such as ["Name: value"]'
+    try:
+        decoded = msgspec.json.decode(text)
+    except (msgspec.DecodeError, RecursionError):
+        decoded = None
+    if isinstance(decoded, list):
+        items = cast("list[object]", decoded)
+        lines = [item for item in items if item and isinstance(item, str)]
+        message = f"has entries that are empty or no texts, which are ignored: {fix}"
+        return None if lines == items else Amendment(msgspec.json.encode(lines).decode(), message)
+    if _HEADER_LINES.fullmatch(text):
+        return None
+    return Amendment(None, f"is not a list, so it is ignored and no headers are sent: {fix}")
+
+
+def _timeout(text: str) -> Amendment | None:
+    if _reads(parse_duration, text):
+        return None
+    if re.fullmatch(r"-[0-9]+", text):
+        return Amendment("0", "is negative, so there is no time limit: write 0")
+    return Amendment(None, "is not a duration, so the default of 30s applies: write seconds, or one such as 5m")
+
+
+def _codes(text: str) -> Amendment | None:
+    codes = ",".join(code[0] for code in re.finditer(r"[0-9]{3}(?=,|$)", text))
+    if _reads(parse_codes, text) or not codes:
+        return None
+    return Amendment(codes, f"has parts that are no status codes, which are ignored: write {codes[:80]}")
+
+
+def _url(text: str) -> Amendment | None:
+    if " " not in text or secrets_in(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
+        return None
+    return Amendment(text.replace(" ", "%20"), "contains spaces, which are sent as %20: write them so")
+
+
+_HEADER_LINES: Final = re.compile(r"\s*(?:[^\s:\[{\"]+[ \t]*:.*(?:\n\s*|\Z))+")
+"""A header on each line, which Dkron ignores but dkronpy sends."""
+_RULES: Final[Mapping[str, Mapping[str, _Rule]]] = {
+    "shell": {"shell": _off, "env": _env},
+    "http": {
+        "url": _url,
+        "headers": _headers,
+        "timeout": _timeout,
+        "expectCode": _codes,
+        "debug": _on,
+        "tlsNoVerifyPeer": _off,
+    },
+    "kafka": {"debug": _on, "tlsEnable": _off, "tlsInsecureSkipVerify": _off},
+    "nats": {"debug": _on},
+    "rabbitmq": {"queue.create": _on, "queue.durable": _off, "queue.auto_delete": _off, "queue.exclusive": _off},
+}
+_USELESS_ALONE: Final = {
+    "http": (("tlsCertificateKeyFile", "tlsCertificateFile"),),
+    "kafka": (("saslUsername", "saslPassword"), ("saslPassword", "saslUsername")),
+}
+"""Pairs of options, of which the first has no effect without the second."""

@@ -1,0 +1,130 @@
+"""The executors that this process knows, and the configs that jobs have for them.
+
+`shell` and `http` are built into the runner. Every other executor is a class (`dkronpy.executors`) that runs in a
+process of its own, and is known here by its description."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Mapping, Sequence
+from difflib import get_close_matches
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.options.http import HTTP, HttpConfig, parse_http
+from dkronpy.core.options.options import ConfigError, Description, OptionReader, boolean
+from dkronpy.core.options.shell import SHELL, ShellConfig, parse_shell
+from dkronpy.core.values.units import SECOND, parse_duration
+
+EXTERNAL: Final = "external"
+"""In place of an executor: the job runs elsewhere, and its hosts report the runs."""
+_OWN: Final = {HTTP.name: HTTP, SHELL.name: SHELL}
+BUILT_IN: Final = frozenset(_OWN)
+"""The executors that every node has."""
+
+Problems = Sequence[tuple[str, str]]
+"""Problems as (field path such as `executor_config.timeout`, message that names the fix)."""
+
+
+class HostedConfig(msgspec.Struct, frozen=True, gc=False):
+    """What the runner needs to know of the config of an executor that has a process of its own. Durations in ns."""
+
+    timeout: int = 0
+    grace: int = 10 * SECOND
+    """How long the executor may take to end a run."""
+    kill_on_shutdown: bool = False
+
+
+Check = Callable[[Mapping[str, str]], Problems]
+"""Returns the problems in a config."""
+
+_installed: Final[dict[str, tuple[Description, Check | None]]] = {}
+_shared: Final[dict[str, Description]] = {}
+
+
+def learn(description: Description, check: Check | None = None) -> None:
+    """Make an executor of this installation known. Its `check` finds more than its description shows."""
+    _installed[description.name] = description, check
+
+
+def share(name: str, description: Description | None) -> None:
+    """Make an executor known as the cluster describes it; None if it no longer does. This wins over what is installed
+    here, so that all servers check a job alike."""
+    if description is None:
+        _shared.pop(name, None)
+    else:
+        _shared[name] = description
+
+
+def known() -> Mapping[str, Description]:
+    """Return the executors that jobs can have."""
+    installed = {name: description for name, (description, _) in _installed.copy().items()}
+    return {**_OWN, **installed, **_shared}
+
+
+def find(executor: str) -> Description | None:
+    """Return the executor of this name, or None if it is not known."""
+    return _shared.get(executor) or _OWN.get(executor) or _installed.get(executor, (None,))[0]
+
+
+def check(executor: str, config: Mapping[str, str]) -> Problems:
+    """Return the problems in a job's executor and its config. Ignores unknown keys of the config."""
+    if executor == EXTERNAL:
+        return []
+    if executor not in BUILT_IN:
+        if (description := find(executor)) is None:
+            return [("executor", _unknown(executor))]
+        installed, further = _installed.get(executor, (None, None))
+        if further is not None and installed == description:
+            return further(config)
+        return description.read("executor_config", config)[1]
+    return [*_problems(executor, tuple(config.items()))]
+
+
+@functools.lru_cache(64)
+def _problems(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
+    """Cached, because a job is checked, compared with roles and warned of while it is written."""
+    try:
+        parse(executor, dict(config))
+    except ConfigError as error:
+        return error.problems
+    return []
+
+
+def failures(executor: str, config: Mapping[str, str]) -> Problems:
+    """Return the problems of `check` as warnings about a job that is stored with them."""
+    return [(field, f"{problem}; until then, every run fails") for field, problem in check(executor, config)]
+
+
+def _unknown(executor: str) -> str:
+    names = (*sorted(known()), EXTERNAL)
+    choices = f"write one of {', '.join(names)}"
+    if not executor:
+        return f"is missing: {choices}"
+    close = get_close_matches(executor[:80].lower(), names, 1)
+    fix = f"did you mean {close[0]}?" if close else f"{choices}, or install its package on a node"
+    return f"{executor[:80]!r} is not known: {fix}"
+
+
+def parse(executor: str, config: Mapping[str, str]) -> ShellConfig | HttpConfig | HostedConfig:
+    """Read a job's `executor_config`. Raises ConfigError with every problem found."""
+    if executor == SHELL.name:
+        return parse_shell(config)
+    if executor == HTTP.name:
+        return parse_http(config)
+    if not executor or executor == EXTERNAL:
+        problem = "the job runs elsewhere: no node can start it" if executor else "is missing"
+        raise ConfigError([("executor", problem)])
+    reader = OptionReader("executor_config", config)
+    parsed = HostedConfig(**reader.read_given(_HOSTED_OPTIONS))
+    if reader.problems:
+        raise ConfigError(reader.problems)
+    return parsed
+
+
+_HOSTED_OPTIONS: Final = {
+    "timeout": ("timeout", parse_duration),
+    "kill_grace": ("grace", parse_duration),
+    "kill_on_shutdown": ("kill_on_shutdown", boolean),
+}

@@ -1,0 +1,236 @@
+"""The options of executors: how they are described, and how their text is read."""
+
+from __future__ import annotations
+
+import functools
+import shlex
+from collections.abc import Callable, Mapping
+from enum import StrEnum
+from typing import Any, Final, TypeVar
+from urllib.parse import urlsplit
+
+import msgspec
+
+from dkronpy.core.values.environment import parse_environment
+from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
+
+# ---- Reads the text options of executors and processors.
+
+_T = TypeVar("_T")
+GO_TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
+_FALSE: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
+
+
+class ConfigError(ValueError):
+    """Raised for an invalid `executor_config`. `problems` holds (field path, message that names the fix) pairs."""
+
+    def __init__(self, problems: list[tuple[str, str]]) -> None:
+        super().__init__("; ".join(f"{field}: {message}" for field, message in problems))
+        self.problems = problems
+
+
+class OptionReader:
+    """Reads options by name and collects all problems, each with the option's path below `path`."""
+
+    def __init__(self, path: str, options: Mapping[str, str]) -> None:
+        self._path = path
+        self._options = options
+        self._known: list[str] = []
+        self.problems: list[tuple[str, str]] = []
+
+    def read(self, name: str, parse: Callable[[str], _T], default: _T) -> _T:
+        """Return the value of an option, or `default` if it is missing, empty or invalid."""
+        self._known.append(name)
+        text = self._options.get(name)
+        if not text:
+            return default
+        try:
+            return parse(text)
+        except ValueError as error:
+            self.complain(name, str(error))
+            return default
+
+    def read_given(self, options: Mapping[str, tuple[str, Callable[[str], Any]]]) -> dict[str, Any]:
+        """Return the values of the options that are given and valid. `options` maps each name to the key of its value
+        in the result, and to the function that reads it."""
+        self._known += options
+        if options.keys().isdisjoint(self._options):
+            return {}
+        return {
+            key: value
+            for name, (key, parse) in options.items()
+            if self._options.get(name) and (value := self.read(name, parse, None)) is not None
+        }
+
+    def require(self, name: str, fix: str) -> None:
+        if not self._options.get(name, "").strip():
+            self.complain(name, f"is empty: {fix}")
+
+    def reject_others(self) -> None:
+        """Complain about the options that have not been read."""
+        for name in self._options:
+            if name not in self._known:
+                self.complain(
+                    name[:80], f"is unknown: remove it, or write one of {', '.join(sorted(set(self._known)))}"
+                )
+
+    def complain(self, name: str, message: str) -> None:
+        self.problems.append((f"{self._path}.{name}", message))
+
+
+def text_without_nul(text: str) -> str:
+    if "\0" in text:
+        raise ValueError("contains a NUL character: remove it")
+    return text
+
+
+def boolean(text: str) -> bool:
+    if text in GO_TRUE or text in _FALSE:
+        return text in GO_TRUE
+    raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
+
+
+def http_url(text: str) -> str:
+    fix = "write http://host/path or https://host/path"
+    if any(char <= " " or char == "\x7f" for char in text):
+        raise ValueError(f"{text[:80]!r} contains white space or control characters: {fix}")
+    try:
+        parts = urlsplit(text)
+        port_and_host = (parts.port, parts.hostname)
+    except ValueError as error:
+        raise ValueError(f"{text[:80]!r} is not a URL ({error}): {fix}") from None
+    if parts.scheme not in {"http", "https"} or not port_and_host[1]:
+        raise ValueError(f"{text[:80]!r} has no host, or an unknown scheme: {fix}")
+    return text
+
+
+# ---- Describes an executor and its options. That is enough to check a job, to show a form and to document it, also on
+# servers that lack the executor itself.
+
+
+class OptionType(StrEnum):
+    """What an option's text means. Jobs store all options as text."""
+
+    TEXT = "text"
+    INTEGER = "integer"
+    NUMBER = "number"
+    BOOLEAN = "boolean"
+    DURATION = "duration"
+    """A duration such as 10m, in seconds."""
+    SIZE = "size"
+    """A size such as 512MB, in bytes."""
+    LIST = "list"
+    """Texts: a JSON list, or separated by commas."""
+    COMMAND = "command"
+    """A program and its arguments: a JSON list, or words as in a shell."""
+    MAP = "map"
+    """Texts by name: a JSON object, or NAME=VALUE separated by commas."""
+    SECRET = "secret"
+    """A text that nobody can read back."""
+    KEY = "key"
+    """A private key, which nobody can read back, or the path of a file that has it."""
+
+    @property
+    def is_secret(self) -> bool:
+        return self in (OptionType.SECRET, OptionType.KEY)
+
+    @classmethod
+    def _missing_(cls, value: object) -> OptionType:
+        """Read types that only a newer release knows as text."""
+        return cls.TEXT
+
+
+class Option(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """An option. `default` is the text that means the same as no text."""
+
+    name: str
+    type: OptionType = OptionType.TEXT
+    description: str = ""
+    required: bool = False
+    default: str = ""
+    choices: tuple[str, ...] = ()
+
+
+class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cache_hash=True):
+    """An executor, a notifier or a processor."""
+
+    name: str
+    description: str = ""
+    options: tuple[Option, ...] = ()
+    package: str = ""
+    """The package that it belongs to, with its version; empty if it comes with dkronpy."""
+
+    def read(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
+        """Return the values of the options that are given and valid, and the problems as (field below `path`, message
+        that names the fix). Ignores unknown options."""
+        reader = OptionReader(path, config)
+        values: dict[str, Any] = {}
+        for option in self.options:
+            if option.required:
+                reader.require(option.name, option.description[:1].lower() + option.description[1:] or "write it")
+            if config.get(option.name) and (value := reader.read(option.name, _reader(option), None)) is not None:
+                values[option.name] = value
+        return values, reader.problems
+
+
+@functools.lru_cache(200)
+def option_types(description: Description) -> Mapping[str, OptionType]:
+    """Return the type of each option by its name."""
+    return {option.name: option.type for option in description.options}
+
+
+def _reader(option: Option) -> Callable[[str], Any]:
+    def choice(text: str) -> str:
+        if text not in option.choices:
+            raise ValueError(f"{text[:80]!r} is unknown: write {' or '.join(option.choices)}")
+        return text
+
+    return choice if option.choices else _READERS[option.type]
+
+
+def _integer(text: str) -> int:
+    try:
+        return int(text)
+    except ValueError:
+        raise ValueError(f"{text[:80]!r} is not a whole number: write one such as 3") from None
+
+
+def _number(text: str) -> float:
+    try:
+        return float(text)
+    except ValueError:
+        raise ValueError(f"{text[:80]!r} is not a number: write one such as 0.5") from None
+
+
+def _list(text: str) -> tuple[str, ...]:
+    if text.lstrip()[:1] != "[":
+        return tuple(part.strip() for part in text.split(",") if part.strip())
+    try:
+        return msgspec.json.decode(text, type=tuple[str, ...])
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"{error}: write a JSON list of strings, or texts separated by commas") from None
+
+
+def _command(text: str) -> tuple[str, ...]:
+    if text.lstrip()[:1] == "[":
+        return _list(text)
+    try:
+        words = tuple(shlex.split(text_without_nul(text)))
+    except ValueError as error:
+        raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
+    return _list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`
+
+
+_READERS: Final[Mapping[OptionType, Callable[[str], Any]]] = {
+    OptionType.TEXT: text_without_nul,
+    OptionType.SECRET: text_without_nul,
+    OptionType.KEY: text_without_nul,
+    OptionType.INTEGER: _integer,
+    OptionType.NUMBER: _number,
+    OptionType.BOOLEAN: boolean,
+    OptionType.DURATION: lambda text: parse_duration(text) / SECOND,
+    OptionType.SIZE: parse_bytes,
+    OptionType.LIST: _list,
+    OptionType.COMMAND: _command,
+    OptionType.MAP: parse_environment,
+}

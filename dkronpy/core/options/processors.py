@@ -1,0 +1,256 @@
+"""Processors, and the notifiers and processors of packages."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, TypeAlias
+
+import msgspec
+
+from dkronpy.core.options.options import Description, OptionReader, boolean, http_url, text_without_nul
+from dkronpy.core.values.units import SECOND, parse_duration
+
+# ---- The notifiers and the processors of packages, as far as this process knows them.
+
+Problems: TypeAlias = Sequence[tuple[str, str]]
+"""Problems as (field path, message that names the fix)."""
+
+
+class Packaged:
+    """The plug-ins of one kind."""
+
+    def __init__(self) -> None:
+        self.known: Mapping[str, Description] = {}
+        self._checks: dict[str, Callable[[Mapping[str, str]], Problems]] = {}
+
+    def learn(self, description: Description, check: Callable[[Mapping[str, str]], Problems]) -> None:
+        """Make a plug-in known. `check` returns the problems in its options."""
+        self._checks[description.name] = check
+        self.known = {**self.known, description.name: description}  # others may be reading it
+
+    def read(self, name: str, config: Mapping[str, str], reader: OptionReader) -> Mapping[str, str]:
+        """Return the options of a plug-in that is known, with their defaults. The reader collects the problems."""
+        texts = {option.name: reader.read(option.name, str, option.default) for option in self.known[name].options}
+        reader.problems += self._checks[name](config)
+        return texts
+
+
+NOTIFIERS: Final = Packaged()
+PROCESSORS: Final = Packaged()
+
+
+# ---- Reads a job's `processors`: what the leader does with the output of each of its executions.
+#
+# Names and options are Dkron's, including those of its paid edition. Packages can add others.
+
+_INDEX: Final = re.compile(r"""[^\s,\\/*?"<>|#:A-Z+_-][^\s,\\/*?"<>|#:A-Z]*""")
+_ADDRESS: Final = re.compile(r"(/[^\0]+)|(udp|tcp)://([^/:@\s]+|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")
+_MAIL: Final = re.compile(r"[^\s@,<>\"]+@[^\s@,<>\"]+")
+
+
+class Log(msgspec.Struct, frozen=True, gc=False):
+    """Writes the output to the server's log."""
+
+    forward: bool
+    """Whether the history keeps the output. Otherwise it gets a note that says where the output is."""
+
+
+class Files(msgspec.Struct, frozen=True, gc=False):
+    """Writes the output to a file on the server."""
+
+    forward: bool
+    log_dir: str
+
+
+class Syslog(msgspec.Struct, frozen=True, gc=False):
+    """Sends the output to a syslog daemon."""
+
+    forward: bool
+    address: str
+    """The path of a socket, udp://HOST:PORT or tcp://HOST:PORT. Empty: the server's own daemon."""
+
+
+class Fluent(msgspec.Struct, frozen=True, gc=False):
+    """Sends the output to Fluentd or Fluent Bit."""
+
+    forward: bool
+
+
+class Elasticsearch(msgspec.Struct, frozen=True, gc=False):
+    """Stores the output as a document in Elasticsearch."""
+
+    forward: bool
+    config: str
+    """The name of an entry in the server's file `dkron-processor-elasticsearch.yml`, which replaces `urls` and
+    `index`."""
+    urls: tuple[str, ...]
+    """The nodes of one cluster."""
+    index: str
+
+
+class Email(msgspec.Struct, frozen=True, gc=False):
+    """Sends a mail about the execution."""
+
+    provider: str
+    """The name of an entry in the server's file `dkron-processor-email.yml`. Empty: the server's `mail-…` settings."""
+    emails: tuple[str, ...]
+    on_success: bool
+    """Whether successes are reported as well as failures."""
+
+
+class Slack(msgspec.Struct, frozen=True, gc=False):
+    """Sends a message about the execution to Slack."""
+
+    team: str
+    """The name of an entry in the server's file `dkron-processor-slack.yml`."""
+    channel: str
+    on_success: bool
+
+
+class FromPackage(msgspec.Struct, frozen=True, gc=False):
+    """Does what a package does with the execution and its output."""
+
+    forward: bool
+    name: str
+    options: Mapping[str, str]
+    timeout: float
+    """Seconds."""
+
+
+Processor = Log | Files | Syslog | Fluent | Elasticsearch | Email | Slack | FromPackage
+
+
+def read(name: str, options: Mapping[str, str]) -> tuple[Processor | None, list[tuple[str, str]]]:
+    """Return a processor and the problems in its options, as (field path such as `processors.log.forward`, message that
+    names the fix). Unknown options are a problem, but don't matter otherwise. With any other problem, the processor is
+    None."""
+    if not is_known(name):
+        known = ", ".join((*READERS, *sorted(PROCESSORS.known)))
+        problem = f"is unknown on this server: write one of {known}, or install its package on every server"
+        return None, [(f"processors.{name[:80]}", problem)]
+    given = {key: text for key, text in options.items() if key != _ADDED}
+    reader = OptionReader(f"processors.{name}", given)
+    processor = READERS[name](reader) if name in READERS else _from_package(reader, name, given)
+    usable = not reader.problems
+    reader.reject_others()
+    return processor if usable else None, reader.problems
+
+
+def is_known(name: str) -> bool:
+    """Whether this process can run the processor."""
+    return name in READERS or name in PROCESSORS.known
+
+
+def check(processors: Mapping[str, Mapping[str, str]]) -> list[tuple[str, str]]:
+    """Return the problems in a job's processors, see `read`."""
+    return [problem for name, options in processors.items() for problem in read(name, options)[1]]
+
+
+_ADDED: Final = "reporting_node"
+"""An option that Dkron itself adds to each processor."""
+
+
+def _log(reader: OptionReader) -> Processor:
+    return Log(_forward(reader))
+
+
+def _files(reader: OptionReader) -> Processor:
+    return Files(_forward(reader), reader.read("log_dir", _directory, "/var/log/dkron"))
+
+
+def _syslog(reader: OptionReader) -> Processor:
+    return Syslog(_forward(reader), reader.read("address", syslog_address, ""))
+
+
+def _fluent(reader: OptionReader) -> Processor:
+    return Fluent(_forward(reader))
+
+
+def _elasticsearch(reader: OptionReader) -> Processor:
+    return Elasticsearch(
+        _forward(reader),
+        config=reader.read("config", str, ""),
+        urls=reader.read("url", read_urls, ("http://localhost:9200",)),
+        index=reader.read("index", check_index, "dkron_logs"),
+    )
+
+
+def _email(reader: OptionReader) -> Processor:
+    _forward(reader)
+    reader.require("emails", "write one or more addresses, separated by commas")
+    return Email(
+        provider=reader.read("provider", str, ""),
+        emails=reader.read("emails", _emails, ()),
+        on_success=reader.read("onSuccess", boolean, False),
+    )
+
+
+def _slack(reader: OptionReader) -> Processor:
+    _forward(reader)
+    reader.require("team", "write the name of a team in the servers' dkron-processor-slack.yml")
+    return Slack(
+        team=reader.read("team", str, ""),
+        channel=reader.read("channel", str, ""),
+        on_success=reader.read("onSuccess", boolean, False),
+    )
+
+
+def _from_package(reader: OptionReader, name: str, options: Mapping[str, str]) -> Processor:
+    texts = PROCESSORS.read(name, options, reader)
+    if reader.problems:
+        return FromPackage(forward=False, name=name, options=options, timeout=0)
+    timeout = parse_duration(texts["timeout"]) / SECOND
+    if not timeout:
+        reader.complain("timeout", "must be more than 0s")
+    return FromPackage(_forward(reader), name, options, timeout)
+
+
+READERS: Final[Mapping[str, Callable[[OptionReader], Processor]]] = {
+    "log": _log,
+    "files": _files,
+    "syslog": _syslog,
+    "fluent": _fluent,
+    "elasticsearch": _elasticsearch,
+    "email": _email,
+    "slack": _slack,
+}
+
+
+def _forward(reader: OptionReader) -> bool:
+    """Read the option that every processor accepts. It has no effect on those that only send messages."""
+    return reader.read("forward", boolean, False)
+
+
+def _directory(text: str) -> str:
+    if not text_without_nul(text).startswith("/"):
+        raise ValueError(f"{text[:80]!r} is not an absolute path: write one such as /var/log/dkron")
+    return text
+
+
+def syslog_address(text: str) -> str:
+    """Return the address of a syslog daemon. Raises ValueError."""
+    match = _ADDRESS.fullmatch(text)
+    if match is None or int(match[4] or 1) not in range(1, 65536):
+        raise ValueError(f"{text[:80]!r} is not an address: write /PATH, udp://HOST:PORT or tcp://HOST:PORT")
+    return text
+
+
+def read_urls(text: str) -> tuple[str, ...]:
+    """Return the URLs in a list separated by commas. Raises ValueError."""
+    return tuple(http_url(url.strip()).rstrip("/") for url in text.split(",") if url.strip())
+
+
+def check_index(text: str) -> str:
+    """Return the name if Elasticsearch accepts it for an index. Raises ValueError."""
+    if not _INDEX.fullmatch(text):
+        raise ValueError(f"{text[:80]!r} can't name an index: write lower-case letters, digits, - and _")
+    return text
+
+
+def _emails(text: str) -> tuple[str, ...]:
+    addresses = tuple(address.strip() for address in text.split(",") if address.strip())
+    for address in addresses:
+        if not _MAIL.fullmatch(address):
+            raise ValueError(f"{address[:80]!r} is not a mail address: write addresses separated by commas")
+    return addresses

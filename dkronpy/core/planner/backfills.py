@@ -1,0 +1,228 @@
+"""Backfills."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+import msgspec
+
+from dkronpy.core.model.job import Edit, Job, JobState, JobStatus
+from dkronpy.core.model.records import MAX_FIRES, Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.core.model.runs.execution import OF_FIRES, Execution, Origin, Reason, Trigger
+from dkronpy.core.planner.board import Board
+from dkronpy.core.planner.missing_nodes import find_nodes
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.starting import find_blocker, start
+from dkronpy.core.planner.step import Decision, Step
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import compiled, next_fire, readable_schedule
+from dkronpy.core.schedule import Schedule, ScheduleError, env_at
+
+# ---- Selects the past fires that a backfill runs, by the job's definitions and records.
+
+
+class LeftOut(StrEnum):
+    """Why a backfill doesn't run a fire."""
+
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    """It ran without success, and the backfill only wants fires that did not run."""
+    IN_FLIGHT = "in_flight"
+    EXCLUDED = "excluded"
+    """A calendar or a blackout excludes its time."""
+    UNDECIDED = "undecided"
+    """The leader has not decided it yet."""
+    FORGOTTEN = "forgotten"
+    """It was decided, but its record is no longer kept, so it may have run."""
+    SHADOW = "shadow"
+    """The job was a shadow, so another scheduler may have run it."""
+
+
+class TooManyFires(Exception):
+    """A backfill has more fires than one record can hold."""
+
+
+@dataclass
+class Selection:
+    """The fires to run, oldest first, and the number left out for each reason."""
+
+    fires: list[int] = field(default_factory=list[int])
+    left_out: dict[LeftOut, int] = field(default_factory=dict[LeftOut, int])
+
+
+@dataclass(frozen=True)
+class Past:
+    """A job's past. `edits` has all its revisions, oldest first, and `backfilled` the ranges (first, last) of earlier
+    backfills. `decided` returns whether the leader has decided the fires at a time."""
+
+    edits: Sequence[Edit]
+    executions: Iterable[Execution]
+    backfilled: Sequence[tuple[int, int]]
+    exclusions: Exclusions
+    decided: Callable[[int], bool]
+
+
+def select_fires(job: Job, start: int, end: int, policy: BackfillPolicy, past: Past) -> Selection:
+    """Return the fires in (start, end] that a backfill runs, by the job's current definition. The job may be disabled.
+
+    Raises ScheduleError, or TooManyFires."""
+    job = msgspec.structs.replace(job, disabled=False)
+    schedule = compiled(job)
+    known = _Known(past)
+    selection = Selection()
+    fire = next_fire(job, schedule, start)
+    seen = 0
+    while fire is not None and fire <= end:
+        seen += 1
+        if seen > MAX_FIRES:
+            raise TooManyFires
+        reason = known.reason(job, fire, policy)
+        if reason is None:
+            selection.fires.append(fire)
+        else:
+            selection.left_out[reason] = selection.left_out.get(reason, 0) + 1
+        fire = next_fire(job, schedule, fire)
+    return selection
+
+
+class _Known:
+    """A job's past, indexed by fire."""
+
+    def __init__(self, past: Past) -> None:
+        self._past = past
+        self._runs: dict[int, list[Run]] = defaultdict(list)
+        self._idle: set[int] = set()
+        """Fires that did not run."""
+        self._idle_ranges: list[tuple[int, int]] = []
+        """Ranges (first, last) of fires that did not run and share a record."""
+        by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
+        for execution in past.executions:
+            if execution.trigger in OF_FIRES:
+                by_run[execution.fire, execution.group].append(execution)
+        for (fire, _), executions in by_run.items():
+            run = Run(executions)
+            if run.complete and not run.ran:
+                self._idle.add(fire)
+                if executions[0].last > fire:
+                    self._idle_ranges.append((fire, executions[0].last))
+            else:
+                self._runs[fire].append(run)
+        self._since = [edit.since for edit in past.edits]
+        self._schedules: dict[int, Schedule | None] = {}
+
+    def reason(self, job: Job, fire: int, policy: BackfillPolicy) -> LeftOut | None:
+        """Return why this fire is left out, or None if it isn't."""
+        if not self._past.decided(fire):
+            return LeftOut.UNDECIDED
+        if self._past.exclusions.at(job, fire) is not None:
+            return LeftOut.EXCLUDED
+        runs = self._runs.get(fire, ())
+        if not all(run.complete for run in runs):
+            return LeftOut.IN_FLIGHT
+        if policy is BackfillPolicy.ALL:
+            return None
+        if any(run.status() is JobStatus.SUCCESS for run in runs):
+            return LeftOut.SUCCEEDED
+        if runs:
+            return None if policy is BackfillPolicy.FAILED else LeftOut.FAILED
+        then = self._definition(fire)
+        if then is not None and then.shadow:
+            return LeftOut.SHADOW
+        if fire in self._idle or _within(fire, self._idle_ranges):
+            return None
+        backfilled = _within(fire, self._past.backfilled)
+        return LeftOut.FORGOTTEN if backfilled or self._existed(then, fire) else None
+
+    def _definition(self, fire: int) -> Job | None:
+        """Return the job's definition at the time of a fire."""
+        index = bisect_left(self._since, fire) - 1
+        return self._past.edits[index].job if index >= 0 else None
+
+    def _existed(self, job: Job | None, fire: int) -> bool:
+        """Return whether the definition at that time had this fire. If so it was decided, even without a record."""
+        if job is None:
+            return False
+        if job.since not in self._schedules:
+            self._schedules[job.since] = readable_schedule(job)
+        schedule = self._schedules[job.since]
+        return schedule is not None and next_fire(job, schedule, fire - 1) == fire
+
+
+def _within(fire: int, ranges: Iterable[tuple[int, int]]) -> bool:
+    return any(first <= fire <= last for first, last in ranges)
+
+
+# ---- Runs backfills: starts the next fire of each whenever the job can run, up to the requested number at a time.
+#
+# A backfill never takes a place in the queue and never ends other runs. It waits until the job, its concurrency groups
+# and a node are free and no run is queued. Its progress is committed together with each run, so no other leader starts
+# the same fire again.
+
+
+def progress_of(wanted: Backfill, state: JobState) -> BackfillProgress:
+    """Return a backfill's progress. The state may still have that of the previous one."""
+    progress = state.backfill
+    return BackfillProgress(wanted.since) if progress is None or progress.since != wanted.since else progress
+
+
+def start_backfills(board: Board, step: Step, now: int) -> None:
+    """Start the next fires of all backfills that can run now, and end those that are complete."""
+    for name, wanted in list(board.backfills.items()):
+        job = board.jobs.get(name)
+        if job is None or wanted.since < job.created or name in board.backlogs or not step.room(3):
+            continue
+        if name in board.hold.backfills:
+            continue  # so that its fires keep their order, and no more of them run at once than was asked for
+        state = board.state(name)
+        progress = was = progress_of(wanted, state)
+        in_flight = _in_flight(board, name)
+        total = 0 if wanted.cancelled or job.shadow else len(wanted.fires)
+        while progress.started < total and in_flight < wanted.parallel and step.room(3) and _can_start(board, job):
+            fire = wanted.fires[progress.started]
+            decision = Decision(
+                job,
+                fire,
+                Trigger.BACKFILL,
+                group=board.free_group(name, now),
+                env=_environment(job, fire),
+                origin=Origin(wanted.by, wanted.since),
+            )
+            start(board, step, decision, now)
+            progress = msgspec.structs.replace(progress, started=progress.started + 1)
+            in_flight += 1
+        if progress.started >= total and not in_flight:
+            progress = msgspec.structs.replace(progress, ended=now)
+            del board.backfills[name]
+        if progress != was:
+            step.set_state(board.states, name, msgspec.structs.replace(board.state(name), backfill=progress))
+
+
+def of_backfill(execution: Execution) -> bool:
+    """Whether this is an execution in flight that a backfill started."""
+    return execution.trigger is Trigger.BACKFILL and not execution.state.final
+
+
+def _in_flight(board: Board, name: str) -> int:
+    runs = (board.runs[name, group] for group in board.by_job.get(name, ()))
+    return sum(any(map(of_backfill, run.executions.values())) for run in runs)
+
+
+def _can_start(board: Board, job: Job) -> bool:
+    if board.paused or find_blocker(board, job, new=True) is not None:
+        return False
+    _, missing = find_nodes(board, job)
+    return missing is None or missing.reason is not Reason.NO_TARGET
+
+
+def _environment(job: Job, fire: int) -> dict[str, str]:
+    """Return the environment that the job's schedules add to this fire."""
+    if not any(entry.env for entry in job.schedules):
+        return {}
+    try:
+        return env_at(compiled(job), fire)
+    except ScheduleError:
+        return {}  # this version can't read the schedule, so no schedule of the job fires here

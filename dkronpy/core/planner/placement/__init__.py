@@ -1,0 +1,1 @@
+"""Which nodes a run goes to."""

@@ -1,0 +1,47 @@
+"""What the leader knows of the nodes' limits."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.planner.placement.targeting import Candidates
+from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import HOUR
+
+MEETING: Final = HOUR
+"""How long (ns) a new leader keeps the limits of nodes that gossip doesn't know: it may not have met them yet."""
+
+
+class NodeLimits:
+    """Each node tells its limits when a session begins. The leader stores them for the other servers, and for the next
+    leader, whose first runs may come before its session with that node."""
+
+    def __init__(self, stored: Mapping[str, Limits], now: int) -> None:
+        self.by_node = dict(stored)
+        """Only of the nodes that have limits."""
+        self.unwritten: set[str] = set()
+        self._since = now
+
+    def note(self, node: str, limits: Limits) -> None:
+        """Note a node's limits as they are now."""
+        if limits == self.by_node.get(node, NO_LIMITS):
+            return
+        if limits == NO_LIMITS:
+            del self.by_node[node]
+        else:
+            self.by_node[node] = limits
+        self.unwritten.add(node)
+
+    def forget_others(self, candidates: Candidates, now: int) -> None:
+        """Forget the nodes that gossip has forgotten."""
+        if now - self._since > MEETING:
+            for node in [node for node in self.by_node if not candidates.knows(node)]:
+                self.note(node, NO_LIMITS)
+
+    def write(self, step: Step) -> None:
+        """Add the changes to the step, while it has room."""
+        while self.unwritten and step.room(1):
+            node = self.unwritten.pop()
+            step.put("limits", node, self.by_node.get(node))

@@ -1,0 +1,1 @@
+"""When jobs are due: their fires, those that are excluded, and those that are still owed."""

@@ -1,0 +1,226 @@
+"""The job definitions that the leader schedules by, the edits it has not adopted yet, and the past fires they owe."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+
+import msgspec
+
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.planner.timing.backlog import Settled, Span, cut, definitions, owed_ranges
+from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.planner.timing.fires import Timeline, compiled, next_fire
+from dkronpy.core.schedule import Schedule, ScheduleError
+from dkronpy.core.schedule.zones import default_zone
+
+log = logging.getLogger(__name__)
+
+_NEW = JobState()
+
+
+class Backlog(msgspec.Struct):
+    """A job that owes past fires. `adopted` is the definition that was in force before the `edits`."""
+
+    adopted: Job | None
+    edits: list[Edit]
+
+
+class Definitions:
+    """The jobs as the leader schedules them. `cursor` and `states` are as in the store, plus the step that is being
+    committed."""
+
+    def __init__(self, cursor: Cursor, states: Mapping[str, JobState]) -> None:
+        self.cursor = cursor
+        self.zone = default_zone()
+        """The zone of jobs that name none. If it changes, the schedules are out of date."""
+        self.jobs: dict[str, Job] = {}
+        """Adopted definitions."""
+        self.states: dict[str, JobState] = dict(states)
+        self.dependents: dict[str, set[str]] = {}
+        """Dependent jobs by parent, according to their `current` definitions."""
+        self.timeline = Timeline()
+        self.backlogs: dict[str, Backlog] = {}
+        self.upcoming_edits: dict[str, deque[Edit]] = {}
+        """Edits that do not apply yet, by job. They lie in the future if the clock of the server that wrote them is
+        ahead."""
+
+    def state(self, name: str) -> JobState:
+        """Return the job's state, or an empty one."""
+        return self.states.get(name, _NEW)
+
+    def current(self, name: str) -> Job | None:
+        """Return the definition that applies now, even if it still waits for its adoption."""
+        return self.backlogs[name].edits[-1].job if self.is_edited(name) else self.jobs.get(name)
+
+    def is_edited(self, name: str) -> bool:
+        """Whether an edit of the job applies now and waits for its adoption."""
+        return name in self.backlogs and len(self.backlogs[name].edits) > 0
+
+    def load_adopted(self, job: Job) -> None:
+        """Take over a definition that an earlier leader has adopted."""
+        self._link(None, job)
+        self.adopt(job)
+
+    def adopt(self, job: Job) -> None:
+        """Schedule the job by this definition from the cursor on."""
+        self.jobs[job.name] = job
+        schedule = self.schedule(job)
+        if schedule is None or (job.ephemeral and self.state(job.name).spent):
+            self.timeline.remove(job.name)
+            return
+        self.timeline.put(job, schedule, max(self.cursor.after(job.name), job.since))
+
+    def forget(self, name: str) -> None:
+        """Stop scheduling a deleted job."""
+        self.jobs.pop(name, None)
+        self.timeline.remove(name)
+
+    def schedule(self, job: Job) -> Schedule | None:
+        """Return the compiled schedule. Schedules are checked when they are written; one that this version can't read
+        is logged, and gives None."""
+        if job.dependency is not None:
+            return None
+        if (known := self.timeline.schedule(job)) is not None:
+            return known
+        try:
+            return compiled(job)
+        except ScheduleError as error:
+            log.error("can't read the schedule of a stored job, so it doesn't fire: %s", error, extra={"job": job.name})
+            return None
+
+    def adoption(self, name: str) -> list[Edit]:
+        """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
+        edits, begun = self.backlogs[name].edits, self.state(name).adopting
+        return edits if begun is None else [edit for edit in edits if edit.since <= begun.since]
+
+    def spans(self, name: str, edits: Sequence[Edit]) -> list[Span]:
+        """Return the time spans in which the job owes past fires, by definition, oldest first. `edits` are those to
+        adopt next."""
+        adopted = self.backlogs[name].adopted
+        spans = self._in_grace(name, edits)
+        if adopted is None and len(edits) == 1 and self.cursor.after(name) <= edits[0].since:
+            return spans  # a new job, which most edits are about
+        state = self.state(name)
+        parts = cut(owed_ranges(name, self.cursor, state, edits), definitions(adopted, edits))
+        if not parts:
+            return spans
+        settled, early = self.settled(name, edits), early_fires(state)
+        for job, after, until in _cut_at(early[-1], parts) if early else parts:
+            schedule = self.schedule(job)
+            fire = None if schedule is None else next_fire(job, schedule, after)
+            if schedule is not None and fire is not None and fire <= until:
+                known = settled if job is not adopted else Settled(early=early) if early and after < early[-1] else None
+                if known is not None and not known.any_in(after, until):
+                    known = None  # so that these fires can share records
+                spans.append(Span(job, schedule, after, until, known))
+        return sorted(spans, key=lambda span: span.until)
+
+    def _in_grace(self, name: str, edits: Sequence[Edit]) -> list[Span]:
+        """Return what a new job owes from before it was written. A schedule that may start late (`@after`) also owes a
+        fire within that grace, whatever an earlier job of the same name ran."""
+        spans: list[Span] = []
+        before, begun, deleted = self.backlogs[name].adopted, self.state(name).adopting, 0
+        for edit in edits:
+            job, since = edit.job, edit.since
+            schedule = self.schedule(job) if job is not None and before is None else None
+            if job is not None and schedule is not None and schedule.grace is not None:
+                after = max(0, since - schedule.grace - 1)
+                fire = next_fire(job, schedule, after)
+                if fire is not None and fire <= since and (begun is None or begun.decided < since):
+                    spans.append(
+                        Span(job, schedule, after, since, self.settled(name, edits) if fire > deleted else None)
+                    )
+            before, deleted = job, since if job is None else deleted
+        return spans
+
+    def settled(self, name: str, edits: Sequence[Edit]) -> Settled | None:
+        """Return which fires after the first of these edits are decided already, or None if there are none. The adopted
+        definition was scheduled up to the cursor, apart from what an earlier sweep still owes."""
+        old, state = self.backlogs[name].adopted, self.state(name)
+        if not edits:
+            return None
+        since, until = edits[0].since, self.cursor.after(name)
+        schedule = None if old is None or until <= since else self.schedule(old)
+        early = early_fires(state)
+        if schedule is None and not state.settled and not early:
+            return None
+        owed = tuple((max(sweep.start, state.decided), sweep.to) for sweep in self.cursor.sweeps)
+        return Settled(old, schedule, since, until, owed, frozenset(state.settled), early)
+
+    def _link(self, old: Job | None, new: Job | None) -> None:
+        if old is not None:
+            for parent in old.parents:
+                self.dependents[parent].discard(old.name)
+        if new is not None:
+            for parent in new.parents:
+                self.dependents.setdefault(parent, set()).add(new.name)
+
+    def add_edit(self, name: str, edit: Edit) -> None:
+        """Add an edit, unless it is known. The edits of a job arrive in order."""
+        backlog, upcoming = self.backlogs.get(name), self.upcoming_edits.get(name)
+        known = upcoming or (backlog and backlog.edits)
+        if edit.since > (known[-1].since if known else self.state(name).adopted):
+            self.upcoming_edits.setdefault(name, deque()).append(edit)
+
+    def begin_edits(self, now: int) -> None:
+        """Move the edits that apply now, or that an earlier leader has begun to adopt, to the job's backlog."""
+        for name, edits in list(self.upcoming_edits.items()):
+            begun = self.state(name).adopting
+            until = now if begun is None else max(now, begun.since)
+            while edits and edits[0].since <= until:
+                self._link(self.current(name), edits[0].job)
+                backlog = self.backlogs.setdefault(name, Backlog(self.jobs.get(name), []))
+                backlog.edits.append(edits.popleft())
+                # Until the edit is adopted, the old definition owes nothing but what the adoption will decide.
+                self.timeline.remove(name)
+            if not edits:
+                del self.upcoming_edits[name]
+
+    def has_future_edits(self, now: int) -> bool:
+        """Whether a server whose clock is ahead of the others' has written an edit."""
+        return any(edits[-1].since > now + TOLERANCE for edits in self.upcoming_edits.values())
+
+    def awaits_edit(self, name: str, at: int) -> bool:
+        """Whether a trigger for this time has to wait for the definition that applies then."""
+        return name in self.backlogs or any(
+            edit.since <= at or name not in self.jobs for edit in self.upcoming_edits.get(name, ())
+        )
+
+    @property
+    def adopting(self) -> bool:
+        """Whether an edit of a scheduled job waits for its adoption. Meanwhile the cursor must not move: the adoption
+        knows which fires are decided because the adopted definition was scheduled up to the cursor."""
+        return any(backlog.adopted is not None and backlog.edits for backlog in self.backlogs.values())
+
+    def sweep(self, horizon: int) -> Iterator[None]:
+        """Turn fires that were due before the horizon (ns) into a sweep, and find what the sweeps owe. Each step takes
+        one job: a leader that is silent for all of them would be replaced."""
+        head = self.timeline.head()
+        if head is not None and head[0] < horizon:
+            # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
+            sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
+            self.cursor = msgspec.structs.replace(
+                self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep)
+            )
+            entries, self.timeline = self.timeline.entries(), Timeline()
+            for job, schedule in entries:
+                self.timeline.put(job, schedule, max(self.cursor.after(job.name), job.since))
+                yield
+        if self.cursor.sweeps:
+            for name, job in self.jobs.items():
+                self.backlogs[name] = Backlog(job, [])
+                if not self.spans(name, ()):
+                    del self.backlogs[name]
+                yield
+
+
+def _cut_at(time: int, parts: Sequence[tuple[Job, int, int]]) -> list[tuple[Job, int, int]]:
+    """Split the part (job, after, until] that has this time within it."""
+    found: list[tuple[Job, int, int]] = []
+    for job, after, until in parts:
+        found += [(job, after, time), (job, time, until)] if after < time < until else [(job, after, until)]
+    return found

@@ -1,0 +1,11 @@
+"""Schedules: parse a text and compute its fires. Reads only the files of time zones, and no clock."""
+
+from __future__ import annotations
+
+from dkronpy.core.schedule.base import Schedule, env_at, upcoming
+from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.schedule.parser import parse
+from dkronpy.core.schedule.preview import Fire, Shift, describe_fire
+from dkronpy.core.schedule.zones import local_zone
+
+__all__ = ["Fire", "Schedule", "ScheduleError", "Shift", "describe_fire", "env_at", "local_zone", "parse", "upcoming"]

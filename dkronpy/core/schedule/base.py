@@ -1,0 +1,213 @@
+"""The interface of schedules, and its simple implementations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, Protocol
+
+import msgspec
+
+from dkronpy.core.schedule.zones import LAST_SECOND, Zone
+from dkronpy.core.values.units import SECOND
+
+# ---- The interface that every schedule implements.
+
+
+class Schedule(Protocol):
+    """A rule for when to fire. Schedules are immutable, hashable and thread-safe.
+
+    All times are in ns since the epoch, in UTC.
+    """
+
+    @property
+    def zone(self) -> Zone:
+        """The time zone that the schedule follows and in which its fires are shown."""
+        ...
+
+    @property
+    def grace(self) -> int | None:
+        """How late (ns) a fire can start, regardless of the job's catch-up; None if catch-up decides."""
+        ...
+
+    def next(self, after: int) -> int | None:
+        """Return the first fire after ``after``; None if there is none before 2262, where 64-bit ns end."""
+        ...
+
+    def count(self, after: int, until: int) -> int:
+        """Return the number of fires in (``after``, ``until``]."""
+        ...
+
+    @property
+    def arithmetic(self) -> bool:
+        """Whether ``count`` is computed by arithmetic. Otherwise it steps through the fires, which can be slow."""
+        ...
+
+    def sources(self, fire: int) -> Sequence[Source]:
+        """Return the basic schedules behind the fire at ``fire``. The first one is the one to show."""
+        ...
+
+
+class Source(msgspec.Struct, frozen=True, gc=False):
+    """Where a fire comes from: the basic schedule ``schedule`` fires at ``time`` (ns), before any spread."""
+
+    schedule: Schedule
+    time: int
+    env: Mapping[str, str] = {}
+    """Environment variables for the run."""
+
+
+class Atom(msgspec.Struct, frozen=True, gc=False):
+    """Base class of basic schedules, which do not combine others."""
+
+    @property
+    def grace(self) -> int | None:
+        return None
+
+    @property
+    def arithmetic(self) -> bool:
+        return True
+
+    def sources(self: Schedule, fire: int) -> Sequence[Source]:
+        return (Source(self, fire),)
+
+
+def upcoming(schedule: Schedule, after: int, count: int) -> list[int]:
+    """Return the first ``count`` fires after ``after``; fewer if the schedule ends."""
+    fires: list[int] = []
+    while len(fires) < count and (fire := schedule.next(after)) is not None:
+        fires.append(fire)
+        after = fire
+    return fires
+
+
+def env_at(schedule: Schedule, fire: int) -> dict[str, str]:
+    """Return the environment variables that a fire gives to its run. If several schedules fire, the last one wins."""
+    if isinstance(schedule, Atom):
+        return {}
+    return {name: value for source in schedule.sources(fire) for name, value in source.env.items()}
+
+
+# ---- Simple schedules: at an interval, once, or never.
+
+END: Final = LAST_SECOND * SECOND
+"""The end of all schedules (ns): no fire is at or after this time."""
+
+
+class Every(Atom, frozen=True, gc=False):
+    """Fires at multiples of ``interval`` ns since the epoch, so the times are the same on every server."""
+
+    interval: int
+    zone: Zone
+
+    def next(self, after: int) -> int | None:
+        fire = (after // self.interval + 1) * self.interval
+        return fire if fire < END else None
+
+    def count(self, after: int, until: int) -> int:
+        return max(0, min(until, END - 1) // self.interval - after // self.interval)
+
+
+class Once(Atom, frozen=True, gc=False):
+    """Fires once, at ``at``. ``late`` is its grace."""
+
+    at: int
+    late: int | None
+    zone: Zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.late
+
+    def next(self, after: int) -> int | None:
+        return self.at if after < self.at else None
+
+    def count(self, after: int, until: int) -> int:
+        return int(after < self.at <= until)
+
+
+class Never(Atom, frozen=True, gc=False):
+    """Never fires: the job only runs when triggered."""
+
+    zone: Zone
+
+    def next(self, after: int) -> int | None:
+        return None
+
+    def count(self, after: int, until: int) -> int:
+        return 0
+
+
+# ---- Schedules that combine or shift others.
+
+
+class Shifted(msgspec.Struct, frozen=True):
+    """Fires ``shift`` ns after each fire of ``schedule``."""
+
+    schedule: Schedule
+    shift: int
+
+    @property
+    def zone(self) -> Zone:
+        return self.schedule.zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.schedule.grace
+
+    @property
+    def arithmetic(self) -> bool:
+        return self.schedule.arithmetic
+
+    def next(self, after: int) -> int | None:
+        fire = self.schedule.next(after - self.shift)
+        return None if fire is None or fire + self.shift >= END else fire + self.shift
+
+    def count(self, after: int, until: int) -> int:
+        return self.schedule.count(after - self.shift, min(until, END - 1) - self.shift)
+
+    def sources(self, fire: int) -> Sequence[Source]:
+        return self.schedule.sources(fire - self.shift)
+
+
+class Part(msgspec.Struct, frozen=True):
+    """One of several schedules, and the environment variables for its runs."""
+
+    schedule: Schedule
+    env: Mapping[str, str] = {}
+
+
+class Several(msgspec.Struct, frozen=True):
+    """Fires whenever one of its parts does. Fires at the same time count as one. There is at least one part."""
+
+    parts: tuple[Part, ...]
+
+    @property
+    def zone(self) -> Zone:
+        return self.parts[0].schedule.zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.parts[0].schedule.grace
+
+    @property
+    def arithmetic(self) -> bool:
+        return len(self.parts) == 1 and self.parts[0].schedule.arithmetic
+
+    def next(self, after: int) -> int | None:
+        return min((fire for part in self.parts if (fire := part.schedule.next(after)) is not None), default=None)
+
+    def count(self, after: int, until: int) -> int:
+        if len(self.parts) == 1:
+            return self.parts[0].schedule.count(after, until)
+        total = 0
+        while (fire := self.next(after)) is not None and fire <= until:
+            total, after = total + 1, fire
+        return total
+
+    def sources(self, fire: int) -> Sequence[Source]:
+        return [
+            msgspec.structs.replace(source, env={**source.env, **part.env})
+            for part in self.parts
+            if part.schedule.next(fire - 1) == fire
+            for source in part.schedule.sources(fire)
+        ]

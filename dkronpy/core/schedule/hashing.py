@@ -1,0 +1,102 @@
+"""Derive values from a job's name: `H`, `R` and `~` in cron fields, and the spread of jobs.
+
+A name always gives the same values, on every server and in every version.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import zlib
+from collections.abc import Sequence
+from typing import Final
+
+from dkronpy.core.model.job import Hash
+from dkronpy.core.schedule.cron import FIELDS, WEEKDAY, Field, fault, value_of
+from dkronpy.core.schedule.errors import ScheduleError
+
+_HASHED: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
+_DAYS: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
+
+
+def draw(job: str, place: str, size: int) -> int:
+    """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``place``
+    (at most 16 characters) are independent."""
+    digest = hashlib.blake2b(_bytes(job), digest_size=8, person=place.encode()).digest()
+    return int.from_bytes(digest, "big") % size
+
+
+def crc(job: str) -> int:
+    """Return the 32 bits from which dsari derives everything."""
+    return zlib.crc32(_bytes(job))
+
+
+def earlier_weekday(schedule: str, job: str) -> str:
+    """Return a note if dsari ran a job on another day of the week with croniter 1.0.5 to 3.0.4, or "" if not.
+
+    For these versions ``H`` was one of eight days, of which the first and the last are Sunday. ``schedule`` and ``job``
+    are as in dsari."""
+    words = ("H H * * H" if schedule.strip().lower() == "@weekly" else schedule).split()
+    if len(words) not in (5, 6) or words[4].upper() != "H":
+        return ""
+    drawn = crc(job) >> WEEKDAY.column
+    then, now = drawn % 8 % 7, drawn % 7
+    if then == now:
+        return ""
+    words[4] = WEEKDAY.names.split()[then]
+    return (
+        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {_DAYS[then]}; here, as with other versions, it runs on "
+        f"{_DAYS[now]}: to keep {_DAYS[then]}, write {' '.join(words)}"
+    )
+
+
+def resolve(texts: Sequence[str], job: str, hash: Hash) -> tuple[str, ...]:
+    """Replace the parts of the six fields (seconds first) that depend on the job with values.
+
+    ``hash`` selects how ``H`` and ``R`` are derived. As in Dkron, ``~`` is the sum of the name's code points modulo 60,
+    60, 24, 28, 12 and 7. Raises ScheduleError.
+    """
+    total = sum(map(ord, job))
+    resolved: list[str] = []
+    for text, field in zip(texts, FIELDS, strict=True):
+        items = [_resolved(item, field, job, hash) for item in text.upper().split(",")]
+        resolved.append(",".join(items).replace("~", str(total % field.modulus + field.low)))
+    return tuple(resolved)
+
+
+def _resolved(item: str, field: Field, job: str, hash: Hash) -> str:
+    """Replace the ``H`` or ``R`` of an item with its value."""
+    match = _HASHED.fullmatch(item)
+    if match is None:
+        return item
+    kind, first, last, step = match.groups()
+    size = field.modulus if field is WEEKDAY else field.high - field.low + 1
+    if step and not 1 <= int(step) <= size:
+        raise fault(field, item, f"the step must be from 1 to {size}")
+    low, high = field.low, field.low + size - 1
+    if first:
+        start, end = value_of(field, first), value_of(field, last)
+        if field is WEEKDAY and last == "SUN" and start:
+            end = 7  # FRI-SUN
+        if start > end:
+            why = f"write {kind}({first}-{high}) or {kind}({low}-{last})" if not step else "it can't have a step"
+            raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {why}")
+        low, high = start, end
+    if kind == "H" and hash is Hash.DSARI:
+        value = _dsari(field, crc(job) >> field.column, low, high, int(step or 0), ranged=first is not None)
+    else:
+        span = high - low + 1 if first else field.modulus
+        value = low + draw(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
+    return f"{value}-{max(value, high)}/{step}" if step else str(value)
+
+
+def _dsari(field: Field, drawn: int, low: int, high: int, step: int, *, ranged: bool) -> int:
+    """Return the value that dsari uses, quirks included: all fields use the same bits, and a step has one start too
+    many. ``ranged`` says whether the schedule has the range, as in ``H(1-5)``."""
+    if step:
+        return drawn % (step - field.low + 1) + field.low + (low if ranged else 0)
+    return drawn % (high - low + 1) + low
+
+
+def _bytes(job: str) -> bytes:
+    return job.encode(errors="surrogatepass")

@@ -1,0 +1,264 @@
+"""The parts of iCalendar files: text, durations and time zones."""
+
+from __future__ import annotations
+
+import re
+import struct
+import textwrap
+from collections.abc import Iterator, Sequence
+from io import BytesIO
+from typing import Final
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.schedule.icalendar import combined_rule, parse_moment
+from dkronpy.core.schedule.zone_names import advice, windows_zone
+from dkronpy.core.schedule.zones import DAY, LAST_SECOND, Zone, zone
+
+# ---- ISO 8601 durations.
+
+_DURATION: Final = re.compile(
+    r"P(?:(\d{1,6})W)?(?:(\d{1,6})D)?(?:T(?:(\d{1,6})H)?(?:(\d{1,6})M)?(?:(\d{1,9})S)?)?", re.ASCII
+)
+
+
+def duration_seconds(text: str) -> int | None:
+    """Return the seconds of a duration such as ``P1DT12H``; None if it is invalid."""
+    match = _DURATION.fullmatch(text)
+    if match is None:
+        return None
+    weeks, days, hours, minutes, seconds = (int(number or 0) for number in match.groups())
+    return (weeks * 7 + days) * DAY + hours * 3600 + minutes * 60 + seconds
+
+
+# ---- The text of iCalendar files (RFC 5545): components such as VEVENT, with their properties.
+
+MAX_DEPTH: Final = 20
+_LINE_END: Final = re.compile(r"\r\n?|\n")
+_PROPERTY: Final = re.compile(r'([^\s;:"]++)\s*+((?:;(?:"[^"]*+"|[^":])*+)?+):(.*+)', re.DOTALL)
+_TIME: Final = re.compile(r"(DTSTART|DTEND|RDATE|EXDATE|RECURRENCE-ID)\s*+((?:;.*)?):([^:]*+)", re.IGNORECASE)
+"""Their values have no colons. Some programs write time zones with colons, but without quotes."""
+_PARAMETER: Final = re.compile(r';\s*+([^\s=;]++)\s*+=\s*+("[^"]*+"|[^;]*+)')
+_ESSENTIAL: Final = {
+    "VCALENDAR": {"VERSION", "PRODID", "X-WR-CALNAME", "X-WR-TIMEZONE"},
+    "VEVENT": {"UID", "SUMMARY", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE", "RECURRENCE-ID"}
+    | {"SEQUENCE", "STATUS", "TRANSP"},
+    "VTIMEZONE": {"TZID"},
+    "STANDARD": {"DTSTART", "RRULE", "RDATE", "TZOFFSETFROM", "TZOFFSETTO"},
+    "DAYLIGHT": {"DTSTART", "RRULE", "RDATE", "TZOFFSETFROM", "TZOFFSETTO"},
+}
+"""The components and properties that determine the times of events."""
+_DEFAULTS: Final = frozenset({"SEQUENCE:0", "STATUS:CONFIRMED", "TRANSP:OPAQUE"})
+_ESCAPED: Final = re.compile(r"\\(.)")
+
+
+class Property(msgspec.Struct, frozen=True, gc=False):
+    """One property, in the upper case that names have."""
+
+    name: str
+    parameters: str
+    value: str
+    text: str
+    """The whole line, unfolded."""
+
+    def parameter(self, name: str) -> str:
+        """Return a parameter's value without quotes; empty if it is missing."""
+        for key, value in _PARAMETER.findall(self.parameters) if self.parameters else ():
+            if key.upper() == name:
+                return value.strip().strip('"')
+        return ""
+
+
+class Component(msgspec.Struct):
+    """The lines between BEGIN and END, and the number of the first one."""
+
+    name: str
+    line: int
+    properties: dict[str, list[Property]] = {}
+    """By name."""
+    components: list[Component] = []
+
+    def all(self, name: str) -> Sequence[Property]:
+        """Return the properties with this name."""
+        return self.properties.get(name, ())
+
+    def value(self, name: str) -> str:
+        """Return the value of the first property with this name; empty if it is missing."""
+        return properties[0].value if (properties := self.properties.get(name)) else ""
+
+
+def unescaped(value: str) -> str:
+    r"""Return the text that a value stands for: `\,` is a comma."""
+    return _ESCAPED.sub(lambda match: " " if match[1] in "nN" else match[1], value)
+
+
+def parse_components(text: str) -> Component:
+    """Return a component that contains all others. Lines that are not properties are ignored.
+
+    Raises ScheduleError if an event is not complete."""
+    root = Component("", 1)
+    path = [root]
+    for number, line in _unfolded(text):
+        match = (_TIME.fullmatch(line) if line[:1] in "DREdre" else None) or _PROPERTY.fullmatch(line)
+        if match is None:
+            continue
+        name, value = match[1].upper(), match[3].strip()
+        if name == "BEGIN":
+            if len(path) > MAX_DEPTH:
+                raise ScheduleError(f"line {number}: components are nested deeper than {MAX_DEPTH}", "icalendar")
+            component = Component(value.upper(), number)
+            path[-1].components.append(component)
+            path.append(component)
+        elif name == "END":
+            names = [component.name for component in path]
+            if value.upper() in names[1:]:
+                begin = len(names) - 1 - names[::-1].index(value.upper())
+                _check_complete(path[begin + 1 :])
+                del path[begin:]
+        else:
+            path[-1].properties.setdefault(name, []).append(Property(name, match[2], value, line))
+    _check_complete(path)
+    return root
+
+
+def shortened(text: str) -> str:
+    """Return the text without parts that don't affect the times of events, such as descriptions and alarms."""
+    return "".join(f"{line}\n" for part in parse_components(text).components for line in _essential(part))
+
+
+def _essential(component: Component) -> Iterator[str]:
+    names = _ESSENTIAL.get(component.name, ())
+    if names:
+        yield f"BEGIN:{component.name}"
+    for name, lines in component.properties.items():
+        if name in names:
+            yield from (line.text for line in lines if len(lines) > 1 or line.text.upper() not in _DEFAULTS)
+    if component.name != "VEVENT":
+        for part in component.components:
+            yield from _essential(part)
+    if names:
+        yield f"END:{component.name}"
+
+
+def _check_complete(open: list[Component]) -> None:
+    for component in open:
+        if component.name == "VEVENT":
+            raise ScheduleError(f"the BEGIN:VEVENT in line {component.line} has no END:VEVENT: add it", "icalendar")
+
+
+def _unfolded(text: str) -> Iterator[tuple[int, str]]:
+    """Yield each line with its number. A line that begins with white space continues the one before."""
+    whole: list[str] = []
+    first = 1
+    for number, line in enumerate(_LINE_END.split(textwrap.dedent(text.removeprefix("\ufeff"))), 1):
+        if line[:1] in (" ", "\t") and whole:
+            whole.append(line[1:])
+        elif line.strip():
+            if whole:
+                yield first, "".join(whole).strip()
+            whole, first = [line], number
+    if whole:
+        yield first, "".join(whole).strip()
+
+
+# ---- The time zones of an iCalendar file. It can define its own ones, under any name (VTIMEZONE).
+
+MAX_CHANGES: Final = 2000
+"""The most changes of offset in a zone. Two a year until 2262 are 586."""
+_OFFSET: Final = re.compile(r"([+-]?)([01]\d|2[0-3])([0-5]\d)([0-5]\d)?", re.ASCII)
+
+
+class FileZones:
+    """Finds the zones that a file names.
+
+    Names such as ``Europe/Berlin`` mean the zone of the IANA database, also behind a prefix such as
+    ``/mozilla.org/20050126_1/``. Any other name means what the file defines, else what it means in Windows."""
+
+    def __init__(self, definitions: Iterator[Component]) -> None:
+        self._definitions: Final = {_key(part.value("TZID")): part for part in definitions}
+        self._found: Final[dict[str, Zone]] = {}
+
+    def find(self, name: str) -> Zone:
+        """Return the zone. Raises ScheduleError if it is neither known nor defined, or the definition is invalid."""
+        key = _key(name)
+        if key not in self._found:
+            self._found[key] = self._find(key)
+        return self._found[key]
+
+    def _find(self, name: str) -> Zone:
+        path = name.split("/")
+        for city in ("/".join(path[-3:]), "/".join(path[-2:])) if len(path) > 1 else ():
+            try:
+                return zone(city)
+            except ScheduleError:
+                continue
+        if name in self._definitions:
+            return _defined(name, self._definitions[name])
+        try:
+            return zone(windows_zone(name) or name)
+        except ScheduleError:
+            raise ScheduleError(
+                f"unknown time zone {name[:64]!r}, and the file has no VTIMEZONE that defines it: {advice(name[:64])}"
+            ) from None
+
+
+def _key(name: str) -> str:
+    return unescaped(name.strip())
+
+
+def _defined(name: str, definition: Component) -> Zone:
+    """Return the zone that a VTIMEZONE describes."""
+    changes: dict[int, int] = {}
+    before: dict[int, int] = {}
+    for part in definition.components:
+        if part.name in ("STANDARD", "DAYLIGHT"):
+            old, new = (_offset(name, part, key) for key in ("TZOFFSETFROM", "TZOFFSETTO"))
+            for start in _starts(part, old):
+                changes[start - old] = new
+                before[start - old] = old
+                if len(changes) > MAX_CHANGES:
+                    raise ScheduleError(f"the VTIMEZONE {name[:64]!r} changes its offset too often")
+    if not changes:
+        raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no STANDARD part: export the calendar again")
+    times = sorted(changes)
+    return _made(name, before[times[0]], [(time, changes[time]) for time in times])
+
+
+def _starts(part: Component, offset: int) -> Iterator[int]:
+    """Yield when a part of a VTIMEZONE begins to apply, on the clock that it replaces."""
+    start = parse_moment("DTSTART", part.value("DTSTART"), any_year=True).local
+    yield start
+    for line in part.all("RDATE"):
+        for text in line.value.split(","):
+            yield parse_moment("RDATE", text, any_year=True).local
+    if rules := [line.value for line in part.all("RRULE")]:
+        rule = combined_rule(rules, start, _made("", offset, []))
+        # The last change before 1970 determines the offset at that time.
+        time = rule.next_local(max(start, -400 * DAY))
+        while time < LAST_SECOND:
+            yield time
+            time = rule.next_local(time + 1)
+
+
+def _offset(name: str, part: Component, key: str) -> int:
+    match = _OFFSET.fullmatch(part.value(key))
+    if match is None:
+        raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no valid {key}: write one such as +0100")
+    seconds = int(match[2]) * 3600 + int(match[3]) * 60 + int(match[4] or 0)
+    return -seconds if match[1] == "-" else seconds
+
+
+def _made(name: str, offset: int, changes: list[tuple[int, int]]) -> Zone:
+    """Return a zone that has an offset until the first of its changes: (second since the epoch, new offset)."""
+    offsets = list(dict.fromkeys((offset, *(new for _, new in changes))))
+    if len(offsets) > 255:
+        raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has too many offsets")
+    # The format of time zone files (RFC 8536), version 2: an empty part for version 1, the data, no rule for later.
+    empty = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 0, 0)
+    head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, len(changes), len(offsets), 1)
+    times = struct.pack(f">{len(changes)}q", *(time for time, _ in changes))
+    kinds = bytes(offsets.index(new) for _, new in changes)
+    types = b"".join(struct.pack(">lbB", each, 0, 0) for each in offsets)
+    return Zone(name, ZoneInfo.from_file(BytesIO(empty + head + times + kinds + types + b"\0\n\n"), name))

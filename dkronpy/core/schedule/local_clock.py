@@ -1,0 +1,160 @@
+"""Schedules that follow a local clock."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.schedule.base import Atom
+from dkronpy.core.schedule.zones import DAY, FIRST_SECOND, LAST_SECOND, Span, Zone
+from dkronpy.core.values.units import SECOND
+
+# ---- Sets of times of day, as bit masks of hours, minutes and seconds.
+
+
+class Times(msgspec.Struct, frozen=True, gc=False):
+    """All times whose hour, minute and second are in the masks, in which bit n stands for n. No mask is empty. Times
+    are in seconds since midnight."""
+
+    hours: int
+    minutes: int
+    seconds: int
+
+    def next(self, time: int) -> int:
+        """Return the first time at or after ``time``; -1 if there is none."""
+        hour, rest = divmod(time, 3600)
+        minute, second = divmod(rest, 60)
+        if self.hours >> hour & 1:
+            if self.minutes >> minute & 1:
+                seconds = self.seconds >> second
+                if seconds:
+                    return time + lowest(seconds)
+            minutes = self.minutes >> (minute + 1)
+            if minutes:
+                return hour * 3600 + (minute + 1 + lowest(minutes)) * 60 + lowest(self.seconds)
+        hours = self.hours >> (hour + 1)
+        if hours:
+            return (hour + 1 + lowest(hours)) * 3600 + lowest(self.minutes) * 60 + lowest(self.seconds)
+        return -1
+
+    def count(self, end: int) -> int:
+        """Return how many times are before ``end``."""
+        hour, rest = divmod(end, 3600)
+        minute, second = divmod(rest, 60)
+        seconds = self.seconds.bit_count()
+        total = _below(self.hours, hour) * self.minutes.bit_count() * seconds
+        if self.hours >> hour & 1:
+            total += _below(self.minutes, minute) * seconds
+            if self.minutes >> minute & 1:
+                total += _below(self.seconds, second)
+        return total
+
+    def nth(self, index: int) -> int:
+        """Return the time at ``index``, counted from 0. It must exist."""
+        rest, second = divmod(index, self.seconds.bit_count())
+        hour, minute = divmod(rest, self.minutes.bit_count())
+        return bits(self.hours)[hour] * 3600 + bits(self.minutes)[minute] * 60 + bits(self.seconds)[second]
+
+
+def lowest(mask: int) -> int:
+    """Return the index of the lowest bit that is set."""
+    return (mask & -mask).bit_length() - 1
+
+
+def bits(mask: int) -> list[int]:
+    """Return the indexes of the bits that are set, ascending."""
+    return [bit for bit in range(mask.bit_length()) if mask >> bit & 1]
+
+
+def _below(mask: int, limit: int) -> int:
+    return (mask & ((1 << limit) - 1)).bit_count()
+
+
+# ---- Base class of schedules that follow a local clock. It handles daylight saving time as Debian's cron does.
+#
+# There are two kinds of schedules. Those that follow elapsed time fire whenever the local clock shows a matching time:
+# never in a skipped hour, and twice in a repeated one. Those with fixed times fire once for each: right after the gap
+# if the time is skipped, and the first time only if it is repeated. Several times in one gap give one fire.
+
+_MARGIN: Final = 2 * DAY
+"""More than any change of offset."""
+_HORIZON: Final = 50 * 366 * DAY
+"""29 February falls on each weekday at least every 40 years. A time that takes longer is skipped by the clock each
+time."""
+
+
+class ClockSchedule(Atom, frozen=True, gc=False):
+    """A schedule on the clock of a time zone. Subclasses define the local times."""
+
+    real_time: bool
+    """Whether it follows elapsed time rather than fixed local times."""
+    zone: Zone
+
+    def next(self, after: int) -> int | None:
+        second = max(after // SECOND + 1, FIRST_SECOND)
+        if second >= LAST_SECOND:
+            return None
+        fire = self._next_real(second) if self.real_time else self._next_fixed(second)
+        if (replaced := self.zone.replaced(second)) is not None and fire >= replaced:
+            return self.next(replaced * SECOND - 1)
+        return fire * SECOND if fire < LAST_SECOND else None
+
+    def count(self, after: int, until: int) -> int:
+        second = max(after // SECOND + 1, FIRST_SECOND)
+        end = min(until // SECOND + 1, LAST_SECOND)
+        total = 0
+        while second < end:
+            span = self.zone.span(second)
+            stop = min(end, span.end)
+            if self.real_time:
+                total += self.count_local(second + span.offset, stop + span.offset)
+            else:
+                fixed = max(second + span.offset, span.resume)
+                total += self.count_local(fixed, stop + span.offset) + (second == span.start and self._lands(span))
+            second = stop
+        return total
+
+    def moved(self, second: int) -> bool:
+        """Return whether the fire at ``second`` (since the epoch) was moved there from the gap that ends then."""
+        span = self.zone.span(second)
+        return not self.real_time and second == span.start and self._lands(span)
+
+    def _lands(self, span: Span) -> bool:
+        """Return whether the start of the span is a fire only because of a time in the gap before it."""
+        start = span.start + span.offset
+        return span.resume < start and self.next_local(span.resume) < start and self.next_local(start) > start
+
+    def _next_real(self, second: int) -> int:
+        limit = min(second + _HORIZON, LAST_SECOND)
+        while True:
+            span = self.zone.span(second)
+            local = self.next_local(second + span.offset)
+            fire = local - span.offset
+            if fire < span.end:
+                return fire
+            if fire >= limit:
+                return LAST_SECOND
+            # Skipping ahead is safe if no repeated hour can show these local times again.
+            second = max(span.end, fire - _MARGIN) if span.end - second > _MARGIN else span.end
+
+    def _next_fixed(self, second: int) -> int:
+        span = self.zone.span(second)
+        earliest = max(second + span.offset, span.resume) if second > span.start else span.resume
+        local = self.next_local(earliest)
+        if local >= span.end + span.offset:
+            if local - span.offset >= LAST_SECOND:
+                return LAST_SECOND
+            span = self.zone.span(max(span.end, local - span.offset - _MARGIN))
+            while local >= span.end + span.offset:
+                span = self.zone.span(span.end)
+        return max(local - span.offset, span.start)
+
+    def next_local(self, local: int) -> int:
+        """Return the first matching second of the local clock (since its 1970-01-01) at or after ``local``. If there is
+        none, return one after 2262."""
+        raise NotImplementedError
+
+    def count_local(self, first: int, end: int) -> int:
+        """Return how many seconds of the local clock in [first, end) match."""
+        raise NotImplementedError

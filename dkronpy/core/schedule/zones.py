@@ -1,0 +1,301 @@
+"""Time zones and local times."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+from bisect import bisect_right
+from collections.abc import Generator
+from datetime import UTC, date, datetime, tzinfo
+from pathlib import Path
+from typing import Any, Final, NamedTuple, cast
+
+from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
+from dkronpy.core.schedule.errors import ScheduleError
+from dkronpy.core.schedule.zone_names import advice, clock_of, host_zone, known_zone
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.scalars import as_list
+from dkronpy.core.values.times import has_offset, parse_time, rfc3339
+from dkronpy.core.values.units import SECOND
+
+# ---- Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo.
+
+DAY: Final = 86_400
+EPOCH_ORDINAL: Final = date(1970, 1, 1).toordinal()
+"""Days of `datetime.date` before the epoch."""
+FIRST_SECOND: Final = 0
+"""Schedules begin at the epoch …"""
+LAST_SECOND: Final = (2**63 - 1) // SECOND
+"""… and end on 2262-04-11, where 64-bit nanoseconds do."""
+_REACH: Final = 400 * DAY
+"""The span in which to search for a change of offset: a little more than a year."""
+_STEP: Final = 5 * DAY
+"""The step of the search. Since 1970 no zone has changed twice within 6.9 days, and none plans to."""
+
+
+class Span(NamedTuple):
+    """The seconds [start, end) of UTC in which local time is UTC + ``offset`` seconds.
+
+    ``resume`` is what the previous local clock would have shown at ``start``. There, local time jumps from ``resume``
+    to ``start + offset``: forward over a gap, or back to repeat the time up to ``resume``.
+    """
+
+    start: int
+    end: int
+    offset: int
+    resume: int
+
+
+class Zone:
+    """A time zone of the IANA database. Create it with `zone`, which returns the same object for the same name."""
+
+    __slots__ = ("_info", "_last", "_spans", "name")
+
+    def __init__(self, name: str, info: tzinfo) -> None:
+        self.name: Final = name
+        self._info: Final = info
+        self._spans: list[Span] = []
+        fixed = info.utcoffset(None)  # known without a date only if the offset never changes
+        if fixed is not None:
+            offset = int(fixed.total_seconds())
+            self._spans.append(Span(FIRST_SECOND - DAY, LAST_SECOND + DAY, offset, FIRST_SECOND - DAY + offset))
+        self._last = self._spans[0] if self._spans else Span(0, 0, 0, 0)
+
+    def __repr__(self) -> str:
+        return f"Zone({self.name!r})"
+
+    def span(self, second: int) -> Span:
+        """Return the span that contains ``second`` (since the epoch, FIRST_SECOND - DAY to LAST_SECOND + DAY)."""
+        last = self._last
+        if last.start <= second < last.end:
+            return last
+        spans = self._spans  # replaced rather than changed, because other threads may read it
+        index = bisect_right(spans, (second + 1,))  # compares tuples: finds the spans that start at or before `second`
+        if index and second < spans[index - 1].end:
+            span = spans[index - 1]
+        else:
+            span = self._find(second)
+            self._spans = [*spans[:index], span, *spans[index:]]
+        self._last = span
+        return span
+
+    def at(self, ns: int) -> datetime:
+        """Return the local date and time at ``ns``, truncated to microseconds."""
+        return datetime.fromtimestamp(ns // SECOND, self._info).replace(microsecond=ns // 1_000 % 1_000_000)
+
+    def replaced(self, second: int) -> int | None:
+        """Return the first second after ``second`` from which another zone takes the place of this one, if any."""
+        del second
+        return None
+
+    def to_local(self, second: int) -> int:
+        """Return what the local clock shows at ``second`` (since the epoch), in seconds since its own 1970."""
+        return second + self.span(min(max(second, 0), LAST_SECOND)).offset
+
+    def to_utc(self, local: int) -> int:
+        """Return the first second (since the epoch) at which the local clock shows ``local``, or at which it has just
+        skipped it."""
+        span = self.span(min(max(local - 2 * DAY, 0), LAST_SECOND))
+        while local >= span.end + span.offset:
+            span = self.span(span.end)
+        return max(local - span.offset, span.start)
+
+    def _offset(self, second: int) -> int:
+        offset = datetime.fromtimestamp(second, self._info).utcoffset()
+        assert offset is not None
+        return int(offset.total_seconds())
+
+    def _find(self, second: int) -> Span:
+        """Search in steps for the changes of offset around ``second``, then locate them by bisection."""
+        offset = self._offset(second)
+        low = high = second
+        while low > max(second - _REACH, FIRST_SECOND) and self._offset(low - _STEP) == offset:
+            low -= _STEP
+        while high < min(second + _REACH, LAST_SECOND) and self._offset(high + _STEP) == offset:
+            high += _STEP
+        # If no change is found, end the span where no repeated hour can overlap its end.
+        before, after = self._offset(low - _STEP), self._offset(high + _STEP)
+        start = min(low + _STEP, second) if before == offset else self._change(low - _STEP, low)
+        end = high + 1 if after == offset else self._change(high, high + _STEP)
+        return Span(start, end, offset, start + self._offset(start - 1))
+
+    def _change(self, low: int, high: int) -> int:
+        """Return the first second after ``low`` with the offset of ``high``."""
+        offset = self._offset(high)
+        while high - low > 1:
+            middle = (low + high) // 2
+            low, high = (low, middle) if self._offset(middle) == offset else (middle, high)
+        return high
+
+
+@functools.cache
+def zone(name: str) -> Zone:
+    """Return the zone with an IANA name such as ``Europe/Berlin``. Raises ScheduleError, which suggests the name that
+    was meant."""
+    if (known := known_zone(name)) is None:
+        raise ScheduleError(f"unknown time zone {name[:64]!r}: {advice(name[:64])}", field="timezone")
+    return Zone(name, known)
+
+
+HOST_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
+"""The files that set the zone of a host."""
+
+
+def present_zone() -> str:
+    """Return the name of the time zone that this host has now. Raises ScheduleError."""
+    return host_zone(os.environ.get("TZ"), *HOST_FILES)
+
+
+@functools.cache
+def local_zone() -> str:
+    """Return the name of this host's time zone, which is UTC if nothing sets it. Reads it only once.
+
+    Raises ScheduleError, which says how to name the zone, if it has no IANA name. Servers do not start then."""
+    return present_zone()
+
+
+# ---- The zone of everything that names none. On a server it is the cluster's, which the mirror keeps up to date.
+
+
+class _ChangedZone(Zone):
+    """One zone before the second ``since``, and another from then on. Unlike a change of clocks, this skips and repeats
+    no local time. So past fires stay what they were, and a leader finds nothing to catch up."""
+
+    __slots__ = ("_before", "_since")
+
+    def __init__(self, before: Zone, since: int, name: str, info: tzinfo) -> None:
+        super().__init__(name, info)
+        self._before: Final = before
+        self._since: Final = since
+
+    def span(self, second: int) -> Span:
+        since = self._since
+        if second < since:
+            span = self._before.span(second)
+            return span._replace(end=min(span.end, since))
+        span = super().span(second)
+        if span.start > since:
+            return span
+        return span._replace(start=since, resume=max(span.resume, since + span.offset))
+
+    def at(self, ns: int) -> datetime:
+        return self._before.at(ns) if ns // SECOND < self._since else super().at(ns)
+
+    def replaced(self, second: int) -> int | None:
+        return (self._before.replaced(second) or self._since) if second < self._since else None
+
+
+_cluster_zone: Zone | None = None
+
+
+def share_zone(record: ClusterZone | None) -> None:
+    """Make a cluster's zone the default of this process; None stands for this host's."""
+    global _cluster_zone
+    _cluster_zone = None if record is None else _of_periods(record.periods)
+
+
+@contextlib.contextmanager
+def shared_zone(record: ClusterZone | None) -> Generator[None]:
+    """Make a cluster's zone the default for a while, in which nothing may be awaited."""
+    global _cluster_zone
+    before = _cluster_zone
+    share_zone(record)
+    try:
+        yield
+    finally:
+        _cluster_zone = before
+
+
+def default_zone() -> Zone:
+    """Return the cluster's zone, or this host's if there is none. It is the same object until it changes."""
+    return _cluster_zone or zone(local_zone())
+
+
+def zone_or_default(name: str) -> Zone:
+    """Return the zone with this name; for "" the default one. Raises ScheduleError."""
+    return zone(name) if name else default_zone()
+
+
+@functools.lru_cache(maxsize=64)
+def _of_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
+    earlier, last = periods[:-1], periods[-1]
+    known = known_zone(last.name)
+    info = known or clock_of(last.rule) or UTC
+    if earlier:
+        return _ChangedZone(_of_periods(earlier), last.since // SECOND, last.name, info)
+    return zone(last.name) if known else Zone(last.name, info)
+
+
+def zone_or_utc(name: str) -> Zone:
+    """Return the zone of a stored job: the default if it names none, and UTC if only another version knows it."""
+    try:
+        return zone_or_default(name)
+    except ScheduleError:
+        return zone("UTC")
+
+
+# ---- Adds the offset of the right time zone to times that users write without one.
+
+_TIMES: Final = (("starts_at", False), ("expires_at", True), ("at", False), ("from", False), ("to", True))
+_NAMED_ZONE: Final = re.compile(r"(.*\S)\s+([A-Z]\w+/[\w/+-]+)", re.ASCII | re.DOTALL)
+_FIELDS: Final = (*(field for field, _ in _TIMES), "blackouts")
+_BLACKOUT_TIMES: Final = (("start", False), ("end", True))
+
+
+def with_offsets(data: object) -> object:
+    """Return the JSON object of a job, calendar, trigger or backfill with its times in RFC 3339. These include
+    the times of its blackouts.
+
+    A time without an offset belongs to the `timezone` of its blackout, else of the object, else to the cluster. When
+    clocks change, it follows the rule of schedules: a skipped time is the moment of the change, and a time that occurs
+    twice is the first.
+
+    Raises SpecError with every time that can't be read."""
+    if not isinstance(data, dict):
+        return data
+    record: dict[str, Any] = data
+    if not any(map(record.get, _FIELDS)):
+        return record
+    errors: list[tuple[str, str]] = []
+    timezone = record.get("timezone")
+    found = _resolved(record, _TIMES, timezone, "", errors)
+    blackouts = as_list(record.get("blackouts"))
+    if isinstance(blackouts, list) and blackouts:
+        resolved = [
+            _resolved(cast("dict[str, Any]", blackout), _BLACKOUT_TIMES, timezone, f"blackouts.{index}.", errors)
+            if isinstance(blackout, dict)
+            else blackout
+            for index, blackout in enumerate(cast("list[object]", blackouts))
+        ]
+        found = {**found, "blackouts": resolved}
+    if errors:
+        raise SpecError(list(dict.fromkeys(errors)))
+    return found
+
+
+def _resolved(
+    record: dict[str, Any],
+    fields: tuple[tuple[str, bool], ...],
+    timezone: object,
+    path: str,
+    errors: list[tuple[str, str]],
+) -> dict[str, Any]:
+    """Return the record with its time `fields` in RFC 3339. The second part of each says whether it ends something."""
+    for field, end in fields:
+        text = record.get(field)
+        if not isinstance(text, str) or not text or has_offset(text):
+            continue
+        own = record.get("timezone") or timezone
+        if (named := _NAMED_ZONE.fullmatch(text)) is not None:
+            text, own = named.groups()
+        try:
+            where = zone_or_default(own if isinstance(own, str) else "")
+            record = {**record, field: rfc3339(parse_time(text, where.to_utc, end=end))}
+        except ScheduleError as error:
+            at_fault = f"{path}{field}" if named else f"{path}timezone" if record.get("timezone") else "timezone"
+            errors.append((at_fault, str(error)))
+        except ValueError as error:
+            errors.append((f"{path}{field}", str(error)))
+    return record

@@ -1,0 +1,1 @@
+"""The values that records are made of, and how they are read from what users write."""

@@ -1,0 +1,201 @@
+"""Environment variables, and the secrets that they name."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, cast
+
+import msgspec
+
+from dkronpy.core.values.scalars import as_text, kind
+
+# ---- `{{secret: NAME}}` in a text stands for the value of a secret.
+
+_PLACEHOLDER: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
+
+OPTIONS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
+"""The options in a job's `executor_config` that may contain placeholders, by executor. Other executors: all."""
+
+
+def placeholder(name: str) -> str:
+    """Return the text that stands for a secret."""
+    return f"{{{{secret: {name}}}}}"
+
+
+def as_placeholder(value: Any) -> Any:
+    """Return the placeholder for an object such as `{secret: NAME}`, and anything else as it is."""
+    if isinstance(value, dict) and len(fields := cast("dict[str, object]", value)) == 1:
+        name = fields.get("secret")
+        return placeholder(name) if isinstance(name, str) else value
+    return value
+
+
+def secrets_in(text: str) -> list[str]:
+    """Return the names of the secrets that a text needs."""
+    return _PLACEHOLDER.findall(text) if "{{" in text else []
+
+
+def without_placeholders(text: str, instead: str = "") -> str:
+    return _PLACEHOLDER.sub(instead, text) if "{{" in text else text
+
+
+def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
+    """Return the options of an `executor_config` that may name secrets."""
+    options = {name: config[name] for name in OPTIONS.get(executor, config) if "{{" in config.get(name, "")}
+    if executor == "http" and not is_url_with_secrets(options.get("url", "")):
+        options.pop("url", None)
+    return options
+
+
+def is_url_with_secrets(url: str) -> bool:
+    """Whether the URL of an `http` job names secrets. Releases up to 0.2.0 store `{{secret:NAME}}` there without asking
+    who may use it, but nothing with a blank. So only the form of `placeholder` counts."""
+    return "{{secret: " in url and bool(secrets_in(url))
+
+
+def with_usual_placeholders(text: str) -> str:
+    """Return the text with each placeholder in the form of `placeholder`."""
+    return _PLACEHOLDER.sub(lambda match: placeholder(match[1]), text) if "{{" in text else text
+
+
+def filled(text: str, secrets: Mapping[str, str]) -> str:
+    """Return the text with the secrets' values. Raises KeyError for a secret that is not in `secrets`."""
+    return _PLACEHOLDER.sub(lambda match: secrets[match[1]], text) if "{{" in text else text
+
+
+# ---- Reads environment variables: the text that nodes read in a job's `env`, and the other forms that people write.
+
+_ASSIGNMENT: Final = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_]*)=(.*)", re.DOTALL)
+_NEXT_ASSIGNMENT: Final = re.compile(r",\s*(?=[A-Za-z_][A-Za-z0-9_]*=)")
+_LINE: Final = re.compile(r"\s*[A-Za-z_][A-Za-z0-9_]*=(?!=?\s*$)|\s*[A-Za-z_][A-Za-z0-9_]{0,30}=\s*$")
+"""A line that sets a variable. The last line of base64, such as `QQ==`, does not."""
+_FURTHER: Final = re.compile(
+    r"\s([A-Za-z_][A-Za-z0-9_]{0,30}=(?!=?(?:\s|$))\S*)|^[^=;]*;\s*([A-Z_][A-Z0-9_]{0,30}=.*)|(?:^|\s)(#\s.*)"
+)
+"""Probably another variable, or a comment."""
+_REFERENCE: Final = re.compile(r"\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?")
+_NUMBERS_AS_TEXT: Final = msgspec.json.Decoder(float_hook=str)
+_USUAL: Final = frozenset(("HOME", "HOSTNAME", "LD_LIBRARY_PATH", "PATH", "PWD", "PYTHONPATH", "USER"))
+"""Variables that people extend or refer to."""
+
+
+def parse_environment(text: str) -> dict[str, str]:
+    """Read `A=1,B=2` or a JSON object, as every release does. Raises ValueError."""
+    if text.lstrip().startswith("{"):
+        return _object(text)
+    env: dict[str, str] = {}
+    if "\0" in text:
+        raise ValueError("contains a NUL character: remove it")
+    for part in _NEXT_ASSIGNMENT.split(text):
+        match = _ASSIGNMENT.fullmatch(part)
+        if match is None:
+            raise ValueError(f"{part[:80]!r} is not NAME=VALUE: write NAME=VALUE,NAME2=VALUE2")
+        env[match[1]] = match[2]
+    return env
+
+
+def as_env(value: Any) -> Any:
+    """Return the variables in a text, in lines or in a list: `["A=1"]`, `[{A: 1}]` or Kubernetes'
+    `[{name: A, value: 1}]`. `{A: {secret: NAME}}` becomes a placeholder. Return anything else as it is. Raises
+    ValueError."""
+    if isinstance(value, str):
+        return parse_environment(environment_text(value)) if value.strip() else {}
+    if isinstance(value, dict):
+        return {name: as_placeholder(text) for name, text in cast("dict[str, Any]", value).items()}
+    if not isinstance(value, list):
+        return value
+    variables: dict[str, Any] = {}
+    for item in cast("list[object]", value):
+        for name, text in _entry(item):
+            if name in variables:
+                raise ValueError(f"{name[:80]} appears twice: remove one of them")
+            variables[name] = as_placeholder(text)
+    return variables
+
+
+def environment_text(value: Any) -> str:
+    """Return a job's `env` as text that `parse_environment` reads on every node. Raises ValueError."""
+    if isinstance(value, str):
+        if value.lstrip()[:1] == "{":
+            return _json_with_texts(value)
+        return _on_one_line(value) if "\n" in value or value.rstrip()[-1:] == "," else value
+    variables = as_env(value)
+    if not isinstance(variables, dict):
+        raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {kind(value)}")
+    env: dict[str, str] = {}
+    for name, item in cast("dict[str, Any]", variables).items():
+        text = as_text(item)
+        if not isinstance(text, str):
+            fix = 'write "" for an empty one' if item is None else "write a single value"
+            raise ValueError(f"{name[:80]} must be a string, not {kind(item)}: {fix}")
+        env[name] = text
+    return msgspec.json.encode(env).decode()
+
+
+def _json_with_texts(text: str) -> str:
+    """Return a JSON object with strings for its numbers and booleans. If it has only strings, return it as it is."""
+    try:
+        if all(isinstance(value, str) for value in msgspec.json.decode(text).values()):
+            return text
+        return environment_text(_NUMBERS_AS_TEXT.decode(text))
+    except (msgspec.DecodeError, RecursionError):
+        return text  # `parse_environment` says what is wrong
+
+
+def env_mistakes(text: str) -> list[str]:
+    """Return messages about likely mistakes in a job's `env`, each with its fix."""
+    mistakes: list[str] = []
+    env = parse_environment(text) if text else {}
+    as_object = text.lstrip()[:1] == "{"
+    for name, value in env.items():
+        unset = next((match[0] for match in _REFERENCE.finditer(value) if match[1] in env or match[1] in _USUAL), "")
+        if unset:
+            mistakes.append(f"{unset} in the value of {name} is not replaced: write its value")
+        elif as_object:
+            continue
+        elif len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
+            mistakes.append(f"the quotes are part of the value of {name}: remove them, or write env as an object")
+        elif further := _FURTHER.search(value):
+            mistakes.append(
+                f"{further[further.lastindex or 0][:40]!r} is part of the value of {name}: write env as an object"
+            )
+    return mistakes
+
+
+def _on_one_line(text: str) -> str:
+    """Separate variables on lines of their own by commas, and drop a comma at the end. Return any other text, such as a
+    value with several lines, as it is."""
+    lines = [line.strip().removesuffix(",") for line in text.split("\n") if line.strip() and line.strip()[0] != "#"]
+    return ",".join(lines) if all(map(_LINE.match, lines)) else text
+
+
+def _entry(item: object) -> Iterator[tuple[str, object]]:
+    if isinstance(item, str):
+        match = _ASSIGNMENT.fullmatch(item)
+        if match is None:
+            raise ValueError(f"{item[:80]!r} is not NAME=VALUE: write its value, too")
+        yield match[1], match[2]
+        return
+    if not isinstance(item, dict):
+        raise ValueError(f"must list variables such as A=1, not {kind(item)}")
+    fields = cast("dict[str, object]", item)
+    if "name" not in fields:
+        yield from fields.items()
+    elif fields.keys() == {"name", "value"} and isinstance(name := as_text(fields["name"]), str):
+        yield name, fields["value"]
+    else:
+        raise ValueError(f"{str(fields.get('name'))[:80]!r} needs a value: write {{name: A, value: 1}}")
+
+
+def _object(text: str) -> dict[str, str]:
+    try:
+        env = msgspec.json.decode(text, type=dict[str, str])
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"{error}: write a JSON object whose values are strings, or NAME=VALUE,NAME2=VALUE2") from None
+    for name, value in env.items():
+        if not name or "=" in name or "\0" in name or "\0" in value:
+            raise ValueError(
+                f"{name[:80]!r} can't be set in an environment: names must not contain '=', and NUL is not allowed"
+            )
+    return env

@@ -1,0 +1,178 @@
+"""The types of fields that users write, and the function that checks their input."""
+
+from __future__ import annotations
+
+import functools
+import re
+import unicodedata
+from collections.abc import Callable
+from typing import Annotated, Any, Final, TypeVar
+
+from pydantic import (
+    AfterValidator,
+    BeforeValidator,
+    Field,
+    TypeAdapter,
+    ValidationError,
+    WithJsonSchema,
+)
+
+from dkronpy.core.values.document import Document, Shown, field_errors
+from dkronpy.core.values.environment import as_env
+from dkronpy.core.values.scalars import as_text, kind
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.core.values.units import SECOND, format_duration, format_size, parse_duration, parse_period, parse_size
+
+MAX_NAME: Final = 64
+MAX_TEXT: Final = 1000
+"""The most characters in short texts and keys."""
+MAX_VALUE: Final = 100_000
+"""The most characters in one value of `executor_config`, `processors` or `metadata`."""
+MAX_ENTRIES: Final = 100
+"""The most entries in a map of strings."""
+MAX_WAIT: Final = parse_duration("3650d")
+_PLAIN_NAME: Final = re.compile(r"[a-z0-9_-]{1,64}")
+_GROUP_NAME: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
+_ENV_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
+
+
+class SpecError(Exception):
+    """Raised for invalid input. `errors` holds a (field, message) pair for each problem. Nested fields are written with
+    dots, and "" stands for the whole input."""
+
+    def __init__(self, errors: list[tuple[str, str]]) -> None:
+        super().__init__("; ".join(f"{field}: {message}" if field else message for field, message in errors))
+        self.errors = errors
+
+
+def check_name(name: str) -> str:
+    """Return the name if it is valid for a job: lower-case letters of any script, digits, `_` and `-`. Raises
+    ValueError."""
+    if _PLAIN_NAME.fullmatch(name):
+        return name
+    if not name:
+        raise ValueError("is empty: a job needs a name")
+    if len(name) > MAX_NAME:
+        raise ValueError(f"has {len(name)} characters: at most {MAX_NAME} are allowed")
+    for character in name:
+        if not (character in "0123456789_-" or unicodedata.category(character) == "Ll"):
+            raise ValueError(f"contains illegal character {character!r}: use lower-case letters, digits, '_' and '-'")
+    return name
+
+
+def check_group_name(name: str) -> str:
+    """Return the name if it is valid for a concurrency group. dsari allows the same names. Raises ValueError."""
+    if not _GROUP_NAME.fullmatch(name) or name in (".", ".."):
+        raise ValueError(f"{name[:MAX_NAME]!r} can't name a group: use 1 to 64 letters, digits, spaces and . _ - + : @")
+    return name
+
+
+def check_env_name(name: str) -> str:
+    """Return the name if it is valid for an environment variable. Raises ValueError."""
+    if not _ENV_NAME.fullmatch(name):
+        raise ValueError(f"{name[:40]!r} must be letters, digits and underscores, and not begin with a digit")
+    return name
+
+
+def check_env_value(value: str) -> str:
+    """Return the value if it is valid for an environment variable. Raises ValueError."""
+    if "\0" in value:
+        raise ValueError("must not contain a NUL character")
+    return value
+
+
+def _duration(parse: Callable[[str], int]) -> BeforeValidator:
+    def read(value: Any) -> int:
+        text = as_text(value)
+        if not isinstance(text, str) or isinstance(value, bool):
+            raise ValueError(f"must be a duration, such as 30s or 1h30m, not {kind(value)}")
+        ns = parse(text)
+        if ns > MAX_WAIT:
+            raise ValueError(f"{text!r} is too long: at most {format_duration(MAX_WAIT)}")
+        return ns
+
+    return BeforeValidator(read)
+
+
+def _whole_seconds(ns: int) -> int:
+    if ns % SECOND:
+        raise ValueError("must be whole seconds, such as 30m")
+    return ns
+
+
+def _time(value: Any) -> int | None:
+    if not isinstance(value, str):
+        raise ValueError(f"must be a time as a string, such as 2026-12-24T18:00:00Z, not {kind(value)}")
+    return (parse_rfc3339(value) or None) if value else None
+
+
+def _time_text(ns: int | None) -> str | None:
+    return None if ns is None else rfc3339(ns)
+
+
+def _size(value: Any) -> int:
+    text = as_text(value)
+    if not isinstance(text, str) or isinstance(value, bool):
+        raise ValueError(f"must be a size, such as 500MB, not {kind(value)}")
+    return parse_size(text)
+
+
+Name = Annotated[
+    str,
+    AfterValidator(check_name),
+    WithJsonSchema({"type": "string", "minLength": 1, "maxLength": MAX_NAME, "pattern": "^[a-z0-9_-]+$"}),
+]
+Text = Annotated[str, Field(max_length=MAX_TEXT)]
+LongText = Annotated[str, Field(max_length=20_000)]
+Key = Annotated[str, Field(min_length=1, max_length=MAX_TEXT)]
+Value = Annotated[str, Field(max_length=MAX_VALUE)]
+EnvName = Annotated[
+    str,
+    Field(max_length=MAX_TEXT),
+    AfterValidator(check_env_name),
+    WithJsonSchema({"type": "string", "maxLength": MAX_TEXT, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"}),
+]
+EnvValue = Annotated[str, Field(max_length=MAX_TEXT), AfterValidator(check_env_value)]
+Texts = Annotated[dict[Key, Text], Field(max_length=MAX_ENTRIES)]
+Values = Annotated[dict[Key, Value], Field(max_length=MAX_ENTRIES)]
+Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_ENTRIES), BeforeValidator(as_env)]
+"""Environment variables: an object, or a list or text with them."""
+GroupName = Annotated[
+    str, AfterValidator(check_group_name), WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME.pattern}$"})
+]
+Duration = Annotated[int, _duration(parse_period), Shown(format_duration), WithJsonSchema({"type": "string"})]
+"""Text such as 1h30m, stored in ns."""
+Seconds = Annotated[int, _duration(parse_duration), Shown(format_duration), WithJsonSchema({"type": "string"})]
+"""A duration for which a number without a unit means seconds."""
+WholeSeconds = Annotated[Seconds, AfterValidator(_whole_seconds)]
+Size = Annotated[int, BeforeValidator(_size), Shown(format_size), WithJsonSchema({"type": "string"})]
+"""Text such as 500MB, stored in bytes."""
+Time = Annotated[
+    int | None,
+    BeforeValidator(_time),
+    Shown(_time_text),
+    WithJsonSchema({"type": "string", "format": "date-time", "nullable": True}),
+]
+"""RFC 3339 text, stored in ns since the epoch. An empty text and Go's zero time mean "not given"."""
+
+CHOICE: Final = Field(strict=False)
+"""Accepts the text of an enumeration's value."""
+_T = TypeVar("_T")
+List = Annotated[tuple[_T, ...], Field(strict=False)]
+"""A JSON list, stored as a tuple."""
+
+
+_S = TypeVar("_S", bound=Document)
+
+
+def validated(model: type[_S], data: object) -> _S:
+    """Read a record from a decoded JSON object. Raises SpecError with every problem."""
+    try:
+        return _reader(model)(data)
+    except ValidationError as error:
+        raise SpecError(field_errors(error)) from None
+
+
+@functools.cache
+def _reader(model: type[_S]) -> Callable[[object], _S]:
+    return TypeAdapter(model).validator.validate_python

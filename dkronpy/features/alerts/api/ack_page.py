@@ -1,0 +1,123 @@
+"""The page behind the link in a message, on which people take a failure without signing in.
+
+Opening it changes nothing, because mail scanners open links. Its path is a secret, and is never logged."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import logging
+from html import escape
+from typing import Final
+from urllib.parse import parse_qs
+
+from aiohttp import web
+
+from dkronpy.api.auth.callers import note_refusal
+from dkronpy.api.auth.links import PAGE_HEADERS, TAKE
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import read_body
+from dkronpy.api.base.responses import problem
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND, show_span
+from dkronpy.features.alerts.api.silences import SilenceCache
+from dkronpy.features.alerts.model.silence import MAX_PERSON, TAKEN_FOR, TakeSpec
+from dkronpy.features.alerts.store.silences import Silences, trouble_since
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
+from dkronpy.storage.catalog.writing import JobError
+from dkronpy.storage.store.contract import StoreError
+
+log = logging.getLogger(__name__)
+
+_STYLE: Final = (
+    ":root{color-scheme:light dark}"
+    "body{font:1.1rem/1.5 system-ui,sans-serif;max-width:28rem;margin:2rem auto;padding:0 1rem;overflow-wrap:anywhere}"
+    "h1{font-size:1.5rem;line-height:1.25}"
+    "input,button{display:block;box-sizing:border-box;width:100%;margin:.25rem 0 1rem;padding:.75rem;font:inherit}"
+    "button{border:0;border-radius:.4rem;background:#1d5fd1;color:#fff;font-weight:600}"
+)
+_STYLE_HASH: Final = base64.b64encode(hashlib.sha256(_STYLE.encode()).digest()).decode()
+_HEADERS: Final = {
+    **PAGE_HEADERS,
+    "Content-Security-Policy": f"{PAGE_HEADERS['Content-Security-Policy']}; style-src 'sha256-{_STYLE_HASH}'",
+}
+_PAGE: Final = """<!doctype html><html lang="en"><meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1"><meta name="robots" content="noindex">
+<title>{title}</title><style>{style}</style>
+<main><h1>{title}</h1>
+{text}
+{form}</main>
+"""
+_FORM: Final = """<form method="post">
+<label>Your name<input name="name" maxlength="{most}" autocomplete="name"></label>
+<button>{button}</button>
+</form>"""
+_EFFECT: Final = (
+    f"Reminders stop. If it is still broken after {show_span(TAKEN_FOR / SECOND)}, everybody hears of it again."
+)
+
+
+class TakePageRoutes:
+    def __init__(self, context: Context, silences: Silences, active: SilenceCache) -> None:
+        self._mirror = context.services.mirror
+        self._silences = silences
+        self._auditor = context.services.catalog.auditor
+        self._now = context.services.now
+        self._active = active
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get(TAKE, self.page), web.post(TAKE, self.page)]
+
+    @needs(Need.NOTHING)
+    async def page(self, request: web.Request) -> web.Response:
+        """Show the failure, or take it if the form was sent."""
+        job, form = request.match_info["job"], await read_body(request)
+        try:
+            link = self._silences.opened(job, request.match_info["token"])
+            if request.method != "POST":
+                return self._offer(job)
+            by = f"{_name_in(form) or 'somebody'} (via {link.channel})"
+            await self._silences.take(job, TakeSpec(), by=by)
+        except LinkNotFound:
+            note_refusal(self._auditor, self._mirror, request, 404)
+            return _page("This link does not work", "Check that it is complete.", status=404)
+        except LinkExpired as error:
+            return _page("Nothing to take", str(error), status=410)
+        except (JobError, StoreError) as error:
+            log.warning("a failure could not be taken: %s", error, extra={"job": job})
+            return _page(f"You have not taken {job}", "Go back and try again.", status=problem(error).status)
+        return _page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT)
+
+    def _offer(self, job: str) -> web.Response:
+        state, now = state_of(self._mirror, job), self._now()
+        since, taker = trouble_since(state) or now, self._active.get().taker(job)
+        return _page(
+            f"{job} {'keeps failing' if state.flaps else 'is broken'}",
+            f"It began {_ago(since, now)} ago, at {rfc3339(since)[:16].replace('T', ' ')} UTC.",
+            "Nobody has taken it." if taker is None else f"{taker.by} took it {_ago(taker.since, now)} ago.",
+            f"If you take it, your colleagues see that you work on it. {_EFFECT}",
+            button="Take it" if taker is None else "Take it over",
+        )
+
+
+def _page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> web.Response:
+    page = _PAGE.format(
+        title=escape(title),
+        style=_STYLE,
+        text="\n".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs),
+        form=_FORM.format(most=MAX_PERSON, button=button) if button else "",
+    )
+    return web.Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
+
+
+def _ago(time: int, now: int) -> str:
+    return show_span(max((now - time) // SECOND, 1))
+
+
+def _name_in(form: bytes) -> str:
+    """Return the name in a form, as one line of printable text."""
+    name = parse_qs(form.decode(errors="replace")).get("name", [""])[0]
+    return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_PERSON])).strip()

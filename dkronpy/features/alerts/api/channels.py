@@ -1,0 +1,230 @@
+"""The routes of channels."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base import responses
+from dkronpy.api.base.access import Visibility, by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import json_object, name_in_path, present
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import time_or_null
+from dkronpy.api.cluster.nodes import plugin_shape
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.outage import OWNER, Outage, Problem
+from dkronpy.core.options.processors import NOTIFIERS
+from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.messages.facts import Facts, JobFacts
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.messenger import Messenger
+from dkronpy.features.alerts.messages.owners import lender
+from dkronpy.features.alerts.messages.transports import Letter, courier_of
+from dkronpy.features.alerts.messages.writing import write
+from dkronpy.features.alerts.model.channel import Channel, ChannelRecord, Rule
+from dkronpy.features.alerts.model.channel_secrets import without_secrets
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.state.recipients import cluster_recipients, selects
+from dkronpy.features.alerts.store.channels import Channels
+from dkronpy.storage.catalog.mirror import Mirror
+
+# ---- Why channels can't send, as far as that is known without sending.
+
+
+def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings: Settings) -> str:
+    """Return why this server can't send to a channel, and the fix; an empty text if nothing speaks against it."""
+    if (fault := channels.fault(name, record)) is not None:
+        return fault
+    return courier_of(record.channel.kind).fault(record.channel, settings)
+
+
+def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
+    """Return a message for each channel to which this server can't send, or no other one."""
+    return channels.unshared() + [
+        f"channel {name} can't send: {fault}"
+        for name, stored in sorted(mirror.table(CHANNELS).items())
+        if (fault := channel_fault(name, stored.value, channels, settings))
+    ]
+
+
+# ---- Channels that no message ever reaches.
+
+
+async def _unused(channels: Mapping[str, Channel], mirror: Mirror, settings: Settings) -> dict[str, str]:
+    """Return why nothing is reported to a channel, and the fix, for those of the channels to which that applies."""
+    alarmed = set(cluster_recipients(channels, urgent=True))
+    left = {name: channel for name, channel in channels.items() if name not in alarmed}
+    for_owners = lender(mirror.table(CHANNELS), settings)
+
+    def use(names: Sequence[str]) -> None:
+        for name in names:
+            left.pop(for_owners if name == OWNER else name, None)
+
+    for stored in mirror.table(CHANNELS).values():
+        if (escalation := stored.value.channel.escalate) is not None:
+            use(escalation.to)
+    ruled = {name: channel.rules for name, channel in left.items() if channel.rules}
+    async for stored in unhurried([*mirror.jobs.values()]):
+        if not left:
+            break
+        job = stored.value
+        use(job.notify.channels)
+        if ruled and job.notify.to is None:
+            use([name for name, rules in ruled.items() if name in left and any(selects(rule, job) for rule in rules)])
+    return {name: _why_unused(name, channel) for name, channel in left.items()}
+
+
+def _why_unused(name: str, channel: Channel) -> str:
+    if channel.rules:
+        return (
+            "its rules select no job, or only jobs that name other channels: correct the rules, or name the channel in "
+            "a job's notify"
+        )
+    return (
+        "no job names it, and it has no rule: add a rule, or make it a default channel with dkron channel set "
+        f"{name} --default"
+    )
+
+
+# ---- /v1/channels: where notifications go. Their secrets can be written, but never read.
+
+PATIENCE: Final = 25
+"""Seconds to wait for a test message. Clients usually wait for 30 s."""
+
+
+class ChannelRoutes:
+    def __init__(self, context: Context, channels: Channels, messenger: Messenger) -> None:
+        self._context = context
+        self._channels = channels
+        self._mirror = context.services.mirror
+        self._messenger = messenger
+        self._auditor = context.services.catalog.auditor
+        self._now = context.services.now
+        self._settings = context.services.settings
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/notifiers", self.notifiers),
+            web.get("/v1/channels", self.all),
+            web.get("/v1/channels/{channel}", self.get),
+            web.put("/v1/channels/{channel}", self.put),
+            web.delete("/v1/channels/{channel}", self.delete),
+            web.post("/v1/channels/{channel}/test", self.test),
+        ]
+
+    @needs(Need.SIGN_IN)
+    async def notifiers(self, request: web.Request) -> web.Response:
+        """Return the notifiers of packages that this server has."""
+        return answer(request, [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())])
+
+    @needs(Need.SIGN_IN)
+    async def all(self, request: web.Request) -> web.Response:
+        sees = self._context.surroundings(request).sees_channel
+        records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
+        return answer(request, await self._shapes(request, records))
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        return answer(request, await self._shape(request, *self._held(request)))
+
+    @needs(Need.EDIT_ALL)
+    async def put(self, request: web.Request) -> web.Response:
+        """Create or replace a channel. With `?dry_run`, only check it and say what would change."""
+        name = name_in_path(request, "channel")
+        if name == OWNER:
+            raise responses.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
+        dry_run = present(request, "dry_run")
+        data = await json_object(request)
+        change = await self._channels.put(name, data, by=by(request), check=_check, dry_run=dry_run)
+        shown = {**await self._shape(request, name, change.new), "changed_secrets": change.secrets}
+        return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
+
+    @needs(Need.EDIT_ALL)
+    async def delete(self, request: web.Request) -> web.Response:
+        name, record = self._held(request)
+        await self._channels.delete(name, by=by(request))
+        return answer(request, await self._shape(request, name, record))
+
+    @needs(Need.EDIT_ALL)
+    async def test(self, request: web.Request) -> web.Response:
+        """Send a test message at once, whatever the channel's quiet times and limit. Raises Problem 502 with the
+        reason if it can't be sent."""
+        name, record = self._held(request)
+        now = self._now()
+        self._auditor.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
+        try:
+            async with asyncio.timeout(PATIENCE):
+                await self._messenger.send(f"test-{now}", _test_message(name, now, by(request)))
+        except NotSent as error:
+            raise responses.Problem(502, str(error)) from None
+        except TimeoutError:
+            raise responses.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
+        return answer(request, await self._shape(request, name, record))
+
+    def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
+        name = request.match_info["channel"]
+        stored = self._mirror.table(CHANNELS).get(name)
+        if stored is None or not self._context.surroundings(request).sees_channel(name):
+            raise responses.Problem(404, f"there is no channel {name[:80]!r}")
+        return name, stored.value
+
+    async def _shape(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
+        return (await self._shapes(request, {name: record}))[0]
+
+    async def _shapes(self, request: web.Request, records: Mapping[str, ChannelRecord]) -> list[dict[str, Any]]:
+        """Only those who see all jobs learn that none of them uses a channel."""
+        visibility = self._context.visibility(request)
+        channels = {name: record.channel for name, record in records.items()}
+        unused = await _unused(channels, self._mirror, self._settings()) if visibility.unlimited else {}
+        return [self._document(name, record, visibility, unused.get(name, "")) for name, record in records.items()]
+
+    def _document(self, name: str, record: ChannelRecord, visibility: Visibility, unused: str) -> dict[str, Any]:
+        """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
+        channel = record.channel
+        if not visibility.unlimited:
+            channel = AlertSurroundings(self._context, visibility).seen_channel(channel)
+            channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
+        return {
+            "name": name,
+            "type": channel.kind,
+            "target": record.channel.target,
+            **without_secrets(channel.document()),
+            "secrets": record.secrets,
+            "fault": channel_fault(name, record, self._channels, self._settings()),
+            "unused": unused,
+            "updated_at": time_or_null(record.since),
+            "updated_by": record.by,
+        }
+
+
+def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
+    """Return the rules that select a visible job, without the names of other jobs."""
+    visible: list[Rule] = []
+    for rule in rules:
+        if jobs := [stored.value for stored in visibility.jobs.values() if selects(rule, stored.value)]:
+            named = [name for name in rule.jobs if any(selects(Rule(jobs=(name,)), job) for job in jobs)]
+            visible.append(msgspec.structs.replace(rule, jobs=tuple(named)))
+    return tuple(visible)
+
+
+def _test_message(channel: str, now: int, by: str) -> Notification:
+    title = "This is a test."
+    text = f"{title} Channel {channel} works. {by} asked for this message."
+    outage = Outage(Problem.TEST, since=now, due=now, detail=text, title=title)
+    return Notification(channel, now, (Subject("test", outage),))
+
+
+def _check(channel: Channel) -> None:
+    """Try a channel with a test message, without sending it. Raises SpecError."""
+    message = _test_message("", 1, "")
+    facts = Facts(message, tuple(map(JobFacts, message.subjects)), 1)
+    courier_of(channel.kind).check(channel, Letter("", facts, write(facts)))

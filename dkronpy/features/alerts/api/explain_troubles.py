@@ -1,0 +1,151 @@
+"""Looks up a job's trouble, and the records that say who was told of it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.shapes import ToldReceiverShape, ToldShape
+from dkronpy.api.jobs.activity import first_id, newest_acts
+from dkronpy.api.runs.explain_records import by_run, due_time
+from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.outage import Outage
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.run import Run
+from dkronpy.core.schedule.wording import Clock
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import MINUTE
+from dkronpy.features.alerts.api.explain_told import Inquiry, Records, Streak, Trouble, subjects_of
+from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS, SILENCES
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.store.silences import audited_silences
+from dkronpy.storage.catalog.chains import blockers
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.history.contract import AuditQuery, Query
+
+_MOST: Final = 1000
+"""How many executions are read on each side of a run, and how many acts."""
+_FAILURES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
+
+
+class Troubles:
+    """The troubles of one job, as one caller may see them. Holds for one answer."""
+
+    def __init__(self, context: Context, visibility: Visibility, job: Job) -> None:
+        self._context, self._visibility, self._job = context, visibility, job
+        self._mirror = mirror = context.services.mirror
+        self._state = state_of(mirror, job.name)
+        self._notified = 0 if mirror.cursor is None else mirror.cursor.value.notified
+        self._notifications = [mirror.table(NOTIFICATIONS)[id].value for id in sorted(mirror.table(NOTIFICATIONS))]
+        told = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
+        self._outages = [*told, *filter(None, [self._state.outage])]
+        """Oldest first. The same outage may be there several times."""
+
+    async def newest(self, now: int) -> Trouble | None:
+        own = self._state.outage
+        if (own is None or own.ended or own.blocked_by) and (blocked := self.blocked(now)) is not None:
+            return blocked
+        failed, _ = await self._context.executions.page(Query(job=self._job.name, states=_FAILURES), limit=1)
+        group = max([0, *(one.group for one in failed), *(one.last for one in self._outages[-1:])])
+        return await self.of_run(group) if group else None
+
+    async def of_run(self, group: int) -> Trouble | None:
+        """Return the trouble of a run; None if it had none, or is not on record."""
+        run, _ = await self._context.executions.newest(Query(job=self._job.name, group=group))
+        if not run:
+            return None
+        trouble = Trouble(_end(run), run)
+        failed = any(one.state.final and not one.success for one in run)
+        return trouble if failed or any(map(trouble.is_in, self._outages)) else None
+
+    def blocked(self, at: int) -> Trouble | None:
+        """Return the trouble of a job that waited for a broken one at that time (ns), if a record says so."""
+        own = next((one for one in reversed(self._outages) if one.since <= at), None)
+        if own is not None and own.blocked_by and (at < own.ended if own.ended else own is self._state.outage):
+            return Trouble(own.since, blocked=self._visibility.seen_outage(self._job.name, own).detail)
+        for name in sorted(blockers(self._mirror, self._job)):
+            outage = state_of(self._mirror, name).outage
+            if outage is not None and outage.since <= at and self._visibility.sees(name):
+                return Trouble(outage.since, blocked=f"it waits for {name}, which is broken")
+        return None
+
+    async def told(self, trouble: Trouble, edits: Sequence[Edit], now: int, show: Clock) -> ToldShape:
+        outage, told = self._state.outage, self._state.told
+        outage = outage if outage is not None and trouble.is_in(outage) else None
+        job = next((edit.job for edit in reversed(edits) if edit.since <= trouble.at), None)
+        decided = trouble.at + self._context.services.settings().notify_after + (job.notify.patience if job else 0)
+        stops = (edit.since for edit in edits if edit.job is not None and (edit.job.disabled or edit.job.shadow))
+        streak = await self._streak(trouble, outage)
+        if outage is not None:
+            due = outage.due if outage.due > self._notified else 0
+        else:  # a blocked job only gets an outage when the message about the job above it is due
+            due = decided if trouble.blocked and now < decided else 0
+        records = Records(
+            name=self._job.name,
+            job=job,
+            now=now,
+            channels={name: stored.value for name, stored in self._mirror.table(CHANNELS).items()},
+            notifications=self._notifications,
+            silences=await self._silences(streak.worked, decided),
+            streak=streak,
+            nodes=[one.node for one in trouble.bad if one.node] or (() if outage is None else outage.where),
+            decided=decided,
+            due=due,
+            heard=() if outage is None or told is None else told.at(self._notified).heard,
+            stopped=next((since for since in stops if since > trouble.at), 0),
+        )
+        at = due_time(trouble.run[0]) if trouble.run else trouble.at
+        about = f"About the run of {show(at)}" if trouble.run else f"Blocked since {show(at)}: {trouble.blocked}"
+        answers = Inquiry(trouble, records, show).answers()
+        receivers = [ToldReceiverShape(channel, *answer) for channel, answer in answers.items()]
+        return ToldShape(rfc3339(at), str(trouble.group or ""), about, receivers)
+
+    async def _streak(self, trouble: Trouble, outage: Outage | None) -> Streak:
+        """`outage` is the trouble's own, if the job's state still has it. Otherwise the history is counted."""
+        reader, query, group = self._context.executions, Query(job=self._job.name), trouble.group or trouble.at
+        earlier, complete = await reader.newest(replace(query, until=group), _MOST)
+        runs = by_run(earlier)
+        worked = max((end for end in _successes(runs) if end < trouble.at), default=0)
+        if outage is not None:
+            return Streak(worked, outage.ended, outage.since, outage.count)
+        later, length, whole = list[list[Execution]](), MINUTE, True
+        # The history returns the newest runs first, so look for the next success in growing steps.
+        while whole and not _successes(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
+            found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MOST)
+            later, length = by_run(found) if whole else [], length * 4
+        ended = min(_successes(later), default=0)
+        failed = [run for run in (*runs, *later) if worked < _end(run) < ended and _is_failure(run)]
+        begun = worked > 0 or (complete and await reader.count(query) >= self._state.ended_count)
+        count = sum(run[0].count for run in failed) if begun else 0
+        return Streak(worked, ended, min(map(_end, failed), default=0), count)
+
+    async def _silences(self, worked: int, time: int) -> list[Silence]:
+        """Return the silences that were made before a time (ns), but not those that ended when the job `worked`."""
+        query = AuditQuery(kind=ObjectKind.SILENCE, names=frozenset({self._job.name, ""}), allowed=True)
+        sides = replace(query, since=first_id(time)), replace(query, before=first_id(time))
+        acts = [act for side in sides for _, act in await newest_acts(self._context, side, _MOST)]
+        audited = audited_silences(reversed(acts)).items()
+        silences = {id: one for id, one in audited if not one.until_success or one.since > worked}
+        silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
+        seen = AlertSurroundings(self._context, self._visibility).sees_silence
+        made = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
+        return [one if seen(one) else replace(one, by="", reason="") for one in made]
+
+
+def _end(run: Sequence[Execution]) -> int:
+    return max(one.finished or one.decided for one in run)
+
+
+def _successes(runs: Sequence[Sequence[Execution]]) -> list[int]:
+    """Return when (ns) those runs ended that succeeded."""
+    return [_end(run) for run in runs if Run(run).succeeded]
+
+
+def _is_failure(run: Sequence[Execution]) -> bool:
+    return any((one.state in _FAILURES or one.left_out) and not one.ended_by for one in Run(run).last_attempts())

@@ -1,0 +1,206 @@
+"""/v1/notifications: what was sent to the channels, and what is still on its way."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal
+
+import msgspec
+from aiohttp import web
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import integer, time
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import Int64, Timestamp, one_of, time_or_null
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.faults import HealthChecks
+from dkronpy.core.model.outage import Occasion, Problem
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.alerts.api.silences import SilenceCache
+from dkronpy.features.alerts.kinds import NOTIFICATIONS
+from dkronpy.features.alerts.messages.facts import Facts, JobFacts
+from dkronpy.features.alerts.messages.gathering import current
+from dkronpy.features.alerts.messages.writing import title
+from dkronpy.features.alerts.model.notification import Notification, Subject
+from dkronpy.features.alerts.state.outbox import MAX_KEPT
+from dkronpy.storage.catalog.job_names import job_name
+
+DEFAULT: Final = 100
+_Reported = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
+_Delivery = Literal["waiting", "held", "sent", "failed"]
+
+
+class SubjectShape(msgspec.Struct, frozen=True):
+    """What a notification says about one job, or about an alarm."""
+
+    name: str
+    """A job, or an alarm if the problem is `fault`."""
+    problem: _Reported
+    since: Timestamp
+    ended_at: Timestamp | None
+    count: int
+    """The number of runs that failed."""
+    group: Int64
+    """The run that failed first."""
+    run_id: str
+    """The same as text; empty for an alarm and for a blocked job."""
+    last_group: Int64
+    """The run that failed last."""
+    last_run_id: str
+    """The same as text; empty for an alarm and for a blocked job."""
+    node: str
+    """The node that is away, if that is the reason."""
+    detail: str
+    cause: str
+    """What other jobs may fail for, too, such as `db9 can't be reached`. Empty unless the caller may see the job's
+    output."""
+    occasion: Occasion
+    """Why it is mentioned. `taken` and `closed` only go to services that keep incidents."""
+    urgent: bool
+    flapping: bool
+    """Whether it is about a job that fails now and then, or has stopped that."""
+    instead_of: str
+    """The channel that should have been told, or `owner`, if this default channel is told in its place."""
+    undelivered: str
+    """Why that channel was not told."""
+
+
+class NotificationShape(msgspec.Struct, frozen=True):
+    """A message to one channel."""
+
+    id: str
+    """The same in each attempt to send it."""
+    channel: str
+    address: str
+    """The receiver, if the channel is `owner`."""
+    made_at: Timestamp
+    state: _Delivery
+    """`held`: the channel is quiet or has reached its limit, or the message collects jobs with a common cause.
+    `failed`: it was given up."""
+    ended_at: Timestamp | None
+    """When it was sent or given up."""
+    attempts: int
+    next_attempt_at: Timestamp | None
+    error: str
+    """Why the last attempt failed."""
+    title: str
+    """For a notification that waits: what it would say now."""
+    reminder: bool
+    """Whether its problems have been reported before."""
+    digest: bool
+    """Whether it collects what happens while its channel is quiet."""
+    subjects: list[SubjectShape]
+    more: int
+    """How many further jobs it is about."""
+
+
+class NotificationRoutes:
+    def __init__(self, context: Context, active: SilenceCache, checks: HealthChecks) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._now = context.services.now
+        self._active = active
+        self._checks = checks
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/notifications", self.all)]
+
+    @needs(Need.VIEW)
+    async def all(self, request: web.Request) -> web.Response:
+        """Return the latest notifications, newest first. They name only jobs that the caller may see."""
+        limit = integer(request, "limit", DEFAULT, least=1, most=MAX_KEPT)
+        job, channel = request.query.get("job"), request.query.get("channel")
+        job = job and job_name(self._mirror, job)
+        since, until = time(request, "since", None) or 0, time(request, "until", None)
+        visibility = self._context.visibility(request)
+        shapes: list[NotificationShape] = []
+        for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
+            if len(shapes) == limit:
+                break
+            notification = seen_part(stored.value, visibility)
+            if notification is None:
+                continue
+            about = job is None or any(
+                subject.name == job and subject.outage.of_job for subject in notification.subjects
+            )
+            made = since <= notification.made and (until is None or notification.made <= until)
+            if about and made and channel in (None, notification.channel):
+                shapes.append(_shape(id, self._facts(notification, visibility)))
+        return answer(request, shapes)
+
+    def _facts(self, notification: Notification, visibility: Visibility) -> Facts:
+        """Return what the caller may know without the history: how things stand now if the notification waits, and
+        else what it has recorded."""
+        now = notification.ended or self._now()
+        members = () if notification.ended else self._context.services.cluster.members()
+        jobs: list[JobFacts] = []
+        for subject in notification.subjects:
+            if notification.ended:
+                stored = self._mirror.jobs.get(subject.name) if subject.outage.of_job else None
+                job = JobFacts(subject, None if stored is None else stored.value)
+            else:
+                job = current(subject, self._mirror, members, self._active.get())
+            job = job.with_check(self._checks)
+            outage = visibility.seen_outage(subject.name, job.subject.outage)
+            if outage.cause and visibility.hides_output([subject.name]):
+                outage = replace(outage, cause="")
+            jobs.append(replace(job, subject=replace(job.subject, outage=outage)))
+        return Facts(notification, tuple(jobs), now)
+
+
+def seen_part(notification: Notification, visibility: Visibility) -> Notification | None:
+    """Return the part of a notification that concerns jobs that somebody may see; None if there is none."""
+    if visibility.unlimited:
+        return notification
+    subjects = tuple(one for one in notification.subjects if one.outage.of_job and visibility.sees(one.name))
+    return replace(notification, subjects=subjects, more=0) if subjects else None
+
+
+def _shape(id: str, facts: Facts) -> NotificationShape:
+    notification = facts.notification
+    return NotificationShape(
+        id=id,
+        channel=notification.channel,
+        address=notification.address,
+        made_at=rfc3339(notification.made),
+        state=_state(notification, facts.now),
+        ended_at=time_or_null(notification.ended),
+        attempts=notification.attempts,
+        next_attempt_at=None if notification.ended else time_or_null(notification.not_before or notification.made),
+        error=notification.error,
+        title=title(facts),
+        reminder=notification.reminder,
+        digest=notification.digest,
+        subjects=[_subject(job.subject, facts.occasion(job)) for job in facts.jobs],
+        more=notification.more,
+    )
+
+
+def _state(notification: Notification, now: int) -> _Delivery:
+    if notification.ended:
+        return "sent" if notification.sent else "failed"
+    return "held" if not notification.attempts and notification.not_before > now else "waiting"
+
+
+def _subject(subject: Subject, occasion: Occasion) -> SubjectShape:
+    outage = subject.outage
+    return SubjectShape(
+        name=subject.name,
+        problem=outage.problem,
+        since=rfc3339(outage.since),
+        ended_at=time_or_null(outage.ended),
+        count=outage.count,
+        group=outage.group,
+        run_id=str(outage.group or ""),
+        last_group=outage.last,
+        last_run_id=str(outage.last or ""),
+        node=outage.node,
+        detail=outage.detail,
+        cause=outage.cause,
+        occasion=occasion,
+        urgent=subject.urgent,
+        flapping=subject.flapping is not None,
+        instead_of=subject.instead_of,
+        undelivered=subject.undelivered,
+    )

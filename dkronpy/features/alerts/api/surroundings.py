@@ -1,0 +1,75 @@
+"""What a caller may see of channels and silences."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.surroundings import Surroundings
+from dkronpy.core.model.names import is_named
+from dkronpy.core.model.outage import OWNER
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.job_names import state_of
+
+_NAME: Final = re.compile(r"\w(?:[\w.-]*\w)?")
+
+
+class AlertSurroundings(Surroundings):
+    """Also knows the records of channels and silences."""
+
+    def __init__(self, context: Context, visibility: Visibility) -> None:
+        super().__init__(visibility, context.services.mirror, context.services.cluster.members, context.attracted)
+
+    def seen_channel(self, channel: Channel) -> Channel:
+        """Return a channel without the hidden ones to which it escalates."""
+        if channel.escalate is None:
+            return channel
+        others = tuple(filter(self.sees_channel, channel.escalate.to))
+        return replace(channel, escalate=replace(channel.escalate, to=others) if others else None)
+
+    def may_read(self, text: str) -> bool:
+        """Whether a text about the cluster, such as a warning, names no node or channel that is hidden."""
+        return self._unlimited or self._hidden.isdisjoint(_NAME.findall(text))
+
+    @cached_property
+    def _hidden(self) -> set[str]:
+        nodes = {member.name for member in self._members()} - {member.name for member in self.members}
+        return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
+
+    def sees_silence(self, silence: Silence) -> bool:
+        """Whether each condition of a silence can concern the caller."""
+        seen = self.seen_part(silence)
+        return all(getattr(seen, field) or not getattr(silence, field) for field in ("jobs", "nodes", "channels"))
+
+    def seen_part(self, silence: Silence) -> Silence:
+        """Return a silence without the names that the caller may not see. If it only names their jobs, they may have
+        written it, so it keeps its hosts and channels."""
+        if self._unlimited:
+            return silence
+        jobs = tuple(filter(self._visibility.sees_any, silence.jobs))
+        own = bool(jobs) and all(map(self._visibility.sees, silence.jobs))
+        return replace(
+            silence,
+            jobs=jobs,
+            nodes=tuple(name for name in silence.nodes if own or any(is_named(host, (name,)) for host in self._hosts)),
+            channels=tuple(
+                name for name in silence.channels if own or any(is_named(one, (name,)) for one in self._channels)
+            ),
+        )
+
+    @cached_property
+    def _channels(self) -> list[str]:
+        return [OWNER, *filter(self.sees_channel, self._mirror.table(CHANNELS))]
+
+    @cached_property
+    def _hosts(self) -> set[str]:
+        """The caller's nodes, and the hosts on which their jobs have failed last, which may be outside the cluster."""
+        outages = (state_of(self._mirror, name).outage for name in self._visibility.jobs)
+        return {member.name for member in self.members}.union(*(one.where for one in outages if one is not None))

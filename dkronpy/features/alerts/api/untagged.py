@@ -1,0 +1,137 @@
+"""/v1/untagged: where jobs without tags run when a cluster of one node grows."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.cluster.joining import nodes_of
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.requests import Placement, UntaggedRequest
+from dkronpy.core.model.unknown_fields import unknown_fields
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.features.alerts.kinds import GROWTH
+from dkronpy.features.alerts.model.untagged import (
+    ALARM,
+    ANY_SERVER,
+    Growth,
+    is_alone,
+    is_untagged,
+    multiplied,
+    obstacle,
+)
+from dkronpy.features.alerts.store.alarms import Alarms
+from dkronpy.storage.catalog.writing import JobNotFound
+
+MOST_CHANGED: Final = 500
+"""The most jobs that one request changes."""
+_AT_ONCE: Final = 25
+
+
+class UntaggedJobShape(msgspec.Struct, frozen=True, gc=False):
+    """A job without tags that was made for a single node."""
+
+    name: str
+    obstacle: str
+    """Why `one` can't change it, and what to do instead; else empty."""
+
+
+class UntaggedShape(msgspec.Struct, frozen=True):
+    """The jobs that run more than once when a cluster of one node grows."""
+
+    nodes: list[str]
+    """The nodes that are alive."""
+    jobs: list[UntaggedJobShape]
+    """With one node, all jobs without tags. With several, those from the time when there was one, unless somebody has
+    chosen `all` for them."""
+
+
+class UntaggedChoiceShape(msgspec.Struct, frozen=True):
+    """What a choice for jobs without tags has done."""
+
+    jobs: list[str]
+    """The jobs that run once from now on, or with `all`, that stay on every node."""
+    unchanged: list[UntaggedJobShape]
+    """The jobs that `one` can't change."""
+    more: bool
+    """Whether there are too many jobs for one request, so that it has to be repeated."""
+
+
+class UntaggedRoutes:
+    def __init__(self, context: Context, alarms: Alarms) -> None:
+        self._context = context
+        self._cluster = context.services.cluster
+        self._mirror = context.services.mirror
+        self._catalog = context.services.catalog
+        self._alarms = alarms
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/untagged", self.untagged),
+            web.post("/v1/untagged", self.choose),
+        ]
+
+    @needs(Need.VIEW_ALL)
+    async def untagged(self, request: web.Request) -> web.Response:
+        nodes = nodes_of(self._cluster)
+        jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._to_decide()]
+        return answer(request, UntaggedShape([node.name for node in nodes if node.alive], jobs))
+
+    @needs(Need.ADMIN)
+    async def choose(self, request: web.Request) -> web.Response:
+        """Make the jobs run once, or accept that they run on every node. End the alarm if nothing is left of it."""
+        body = await json_object(request)
+        if unknown := unknown_fields(UntaggedRequest, body):
+            raise SpecError(unknown)
+        wanted = validated(UntaggedRequest, body)
+        if wanted.run_on is Placement.ONE:
+            return answer(request, await self._run_once(wanted.jobs, by(request)))
+        if wanted.jobs:
+            raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
+        jobs = self._to_decide()
+        if jobs:
+            await self._alarms.accept_untagged(max(job.created for job in jobs), by=by(request))
+        await self._alarms.end(ALARM, "Jobs without tags are meant to run on every node.")
+        return answer(request, UntaggedChoiceShape([job.name for job in jobs], [], more=False))
+
+    def _to_decide(self) -> list[Job]:
+        """Return the jobs that a choice is about, by name."""
+        jobs = (job.value for job in self._context.job_json.jobs())
+        if is_alone(nodes_of(self._cluster)):
+            return [*filter(is_untagged, jobs)]
+        growth = self._mirror.get(GROWTH, None)
+        return (Growth() if growth is None else growth.value).undecided(jobs)
+
+    async def _run_once(self, named: Sequence[str], who: str) -> UntaggedChoiceShape:
+        """Give tags to the named jobs that have none, or else to all that a choice is about."""
+        nodes = nodes_of(self._cluster)
+        jobs = [self._context.job(name).value for name in dict.fromkeys(named)] or self._to_decide()
+        obstacles = {job.name: obstacle(job, nodes) for job in jobs if is_untagged(job)}
+        names = [name for name, why in obstacles.items() if not why]
+        changed: list[str] = []
+        for start in range(0, min(len(names), MOST_CHANGED), _AT_ONCE):
+            part = names[start : start + _AT_ONCE]
+            changed += filter(None, await asyncio.gather(*(self._tag(name, who) for name in part)))
+        if not multiplied(self._to_decide(), nodes):
+            await self._alarms.end(ALARM)
+        unchanged = [UntaggedJobShape(name, why) for name, why in obstacles.items() if why]
+        return UntaggedChoiceShape(changed, unchanged, more=len(names) > MOST_CHANGED)
+
+    async def _tag(self, name: str, who: str) -> str | None:
+        """Return the job's name, or None if it has been deleted meanwhile."""
+        try:
+            await self._catalog.jobs.change(
+                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER), by=who
+            )
+        except JobNotFound:
+            return None
+        return name

@@ -1,0 +1,82 @@
+"""Writes about faults of the cluster, and about their end."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from dkronpy.core.model.faults import HealthCheck
+from dkronpy.core.model.outage import Problem
+from dkronpy.core.schedule.wording import clock, span
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
+from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence
+from dkronpy.features.alerts.messages.message import Section, sentence
+from dkronpy.features.alerts.model.notification import title_of
+
+
+class Unrepaired(StrEnum):
+    """The last text of an alarm that ends because its node is gone."""
+
+    REMOVED = "{of} is no longer a member of the cluster."
+    DRAINED = "{of} is drained, so the cluster no longer waits for it."
+    GONE = "{of} is gone, and its alarm {name} with it."
+    LONG_GONE = "{of} has been gone for an hour, and its alarm {name} with it."
+
+
+def end_text(template: str, alarm: str) -> str:
+    """Return a text for the end of the alarm with this name."""
+    return template.format(name=alarm, of=alarm.partition("/")[2] or "each of these nodes")
+
+
+def fault_title(fault: JobFacts) -> str:
+    """Return what holds now, in a few words."""
+    name, outage = fault.subject.name, fault.subject.outage
+    if _is_back(fault):
+        return f"{outage.node} was gone, but is back"
+    if not _is_repaired(fault):
+        return title_of(outage.title, outage.detail).rstrip(".") or name
+    if fault.presence is Presence.AWAY:
+        return f"{outage.node} was back, but is away again"
+    check = _check_of(fault)
+    repaired = check.repaired_of.get(name.partition("/")[2], check.repaired)
+    return end_text(repaired, name) if "/" in name else sentence(end_text(repaired, name)).rstrip(".")
+
+
+def is_well(fault: JobFacts) -> bool:
+    """Return whether nothing is wrong now."""
+    outage = fault.subject.outage
+    over = outage.ended > 0 and fault.presence is not Presence.AWAY
+    return over or _is_back(fault) or outage.problem is Problem.TEST
+
+
+def fault_details(facts: Facts, fault: JobFacts, title: str = "") -> Section:
+    """Return what follows the fault's title. The text of an alarm already says what to do."""
+    outage, show = fault.subject.outage, clock(None, facts.now)
+    if outage.ended:
+        rows = (
+            ("Alarm", fault.subject.name),
+            ("From", show(outage.since)),
+            ("To", f"{show(outage.ended)}, {span(outage.ended - outage.since)} later"),
+        )
+        return Section(title, NOTHING_TO_DO if facts.reassures and _is_repaired(fault) else "", rows)
+    since = f"{show(outage.since)}, {span(facts.now - outage.since)} ago"
+    if _is_back(fault):
+        return Section(title, "The alarm ends if the node stays.", (("Went away", since),))
+    text = outage.detail[len(title_of(outage.title, outage.detail)) :].lstrip()
+    return Section(title, text, (("Since", since),) if facts.now - outage.since > SECOND else ())
+
+
+def _is_back(fault: JobFacts) -> bool:
+    """Return whether the alarm's node is back. The alarm only ends a little later."""
+    return fault.presence is Presence.BACK and not fault.subject.ended
+
+
+def _is_repaired(fault: JobFacts) -> bool:
+    name, outage = fault.subject.name, fault.subject.outage
+    other_ends = (*Unrepaired, *_check_of(fault).other_ends)
+    return outage.ended > 0 and all(outage.detail != end_text(end, name) for end in other_ends)
+
+
+def _check_of(fault: JobFacts) -> HealthCheck:
+    """Another release may have raised an alarm for which this one has no check."""
+    return fault.check or HealthCheck(name=fault.subject.name)

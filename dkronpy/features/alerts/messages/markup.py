@@ -1,0 +1,108 @@
+"""The languages of chats. Whatever users and programs wrote stays text in them."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterator
+from html import escape
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.features.alerts.messages.message import MAX_TEXT, Link, Message, Section, harmless
+from dkronpy.util.plain_text import one_line, plain
+
+_MENTION: Final = re.compile(
+    r"<(?=!(?:channel|here|all|everyone|group|subteam)\b|@[\w!&])"
+    r"|(?:(?<![^\W_])@|&#0*64;|&#x0*40;|&commat;)(?=(?:channel|here|all|everyone)(?![^\W_]))",
+    re.IGNORECASE,
+)
+
+
+def without_mentions(text: str) -> str:
+    """Return the text with an invisible character in what mentions a whole chat, or somebody by id. Unlike `harmless`,
+    it leaves all other text as it is."""
+    return _MENTION.sub("\\g<0>\u200b", text)
+
+
+def main_links(message: Message) -> tuple[Link, ...]:
+    """Return the links that are worth buttons: the last ones, which are about the whole message."""
+    return next((section.links for section in reversed(message.sections) if section.links), ())
+
+
+def without_links(message: Message, links: Collection[Link]) -> Message:
+    sections = (replace(one, links=tuple(link for link in one.links if link not in links)) for one in message.sections)
+    return replace(message, sections=tuple(sections))
+
+
+class Dialect(ABC):
+    """How a chat writes things. `escaped` makes a line stay text, and `code` does that for the lines of an output."""
+
+    bold, bullet = "**", "-"
+
+    @abstractmethod
+    def escaped(self, line: str) -> str: ...
+
+    @abstractmethod
+    def code(self, lines: str) -> str: ...
+
+    @abstractmethod
+    def link(self, link: Link) -> str: ...
+
+    def line(self, text: str) -> str:
+        return self.escaped(harmless(one_line(text, MAX_TEXT)))
+
+    def head(self, section: Section) -> str:
+        """Return what comes before the facts of a section."""
+        title = self.line(section.title)
+        return "\n".join(filter(None, (title and self.bold + title + self.bold, self.line(section.text))))
+
+    def paragraphs(self, section: Section) -> Iterator[str]:
+        """Yield what follows the facts of a section. Some paragraphs are empty."""
+        if section.items:
+            items = (f"{self.bullet} {self.line(one_line(item))}" for item in section.items)
+            yield "\n".join(filter(None, (self.line(section.caption), *items)))
+        if section.output:
+            yield self.code(_without_fences(harmless(plain(section.output))))
+        yield self.line(section.advice)
+        yield " · ".join(map(self.link, section.links))
+
+    def text(self, section: Section) -> str:
+        """Return all of a section but its facts."""
+        return "\n\n".join(filter(None, (self.head(section), *self.paragraphs(section))))
+
+
+def for_slack(text: str) -> str:
+    """Return text in which Slack finds no links or mentions."""
+    return escape(text, quote=False)
+
+
+class Mrkdwn(Dialect):
+    """Slack's language."""
+
+    bold, bullet = "*", "•"
+
+    def escaped(self, line: str) -> str:
+        return for_slack(_without_fences(line))
+
+    def code(self, lines: str) -> str:
+        return f"```{for_slack(lines)}```"
+
+    def link(self, link: Link) -> str:
+        return f"<{for_slack(link.url)}|{for_slack(link.text)}>"
+
+
+class Markdown(Dialect):
+    def escaped(self, line: str) -> str:
+        return re.sub(r"[\\`*_~|\[\]<>]|^[#+-]", r"\\\g<0>", line)
+
+    def code(self, lines: str) -> str:
+        return f"```\n{lines}\n```"
+
+    def link(self, link: Link) -> str:
+        return f"[{link.text}]({link.url.replace('(', '%28').replace(')', '%29')})"
+
+
+def _without_fences(text: str) -> str:
+    return text.replace("```", "'''")

@@ -1,0 +1,191 @@
+"""A message, as text and as HTML."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from enum import Enum, auto
+from html import escape
+from typing import Final
+
+import msgspec
+
+from dkronpy.util.plain_text import MAX_LINE, one_line, plain
+
+# ---- Text from users and programs, made harmless.
+
+MAX_LINES: Final = 20
+_COMMAND: Final = re.compile(r"@(?=[\w&])|<(?=\S|[^\n<>]*\|)|\](?=\()|&(?=#|commat;)")
+"""How mentions, tags and links begin, in the languages of chats. In Markdown, `&#64;` is an `@`."""
+
+
+def harmless(text: str) -> str:
+    """Return the text with an invisible character in whatever a chat could take for a mention, a tag or a link."""
+    return _COMMAND.sub("\\g<0>\u200b", text)
+
+
+def sentence(clause: str) -> str:
+    """Return a clause as a sentence; nothing if it is empty."""
+    return clause and f"{clause[:1].upper()}{clause[1:].rstrip('.')}."
+
+
+def counted(number: int, noun: str) -> str:
+    """Return a number with a noun whose plural ends in s."""
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def last_lines(output: bytes) -> str:
+    """Return the last lines of a program's output that are not blank, each cut to a sensible length."""
+    lines = [line.rstrip() for line in plain(output.decode("utf-8", "replace")).split("\n")]
+    shown = [line if len(line) <= MAX_LINE else line[: MAX_LINE - 1] + "…" for line in lines if line]
+    return "\n".join(shown[-MAX_LINES:])
+
+
+# ---- A message, independent of the channel, and its text.
+
+MAX_SUBJECT: Final = 120
+MAX_TEXT: Final = 1000
+"""The most characters of a paragraph."""
+
+
+class Tone(Enum):
+    """How urgent a message is."""
+
+    BAD = auto()
+    GOOD = auto()
+
+
+class Link(msgspec.Struct, frozen=True):
+    text: str
+    url: str
+
+
+class Section(msgspec.Struct, frozen=True):
+    """A part of a message. Each of its parts may be missing; they are shown in this order."""
+
+    title: str = ""
+    text: str = ""
+    facts: tuple[tuple[str, str], ...] = ()
+    """Labels and values."""
+    caption: str = ""
+    """Stands above the items if there are any."""
+    items: tuple[str, ...] = ()
+    output: str = ""
+    """Lines that a program wrote."""
+    advice: str = ""
+    links: tuple[Link, ...] = ()
+
+
+class Message(msgspec.Struct, frozen=True):
+    """The texts may contain anything that users wrote. Whoever shows them removes control characters, and escapes
+    markup."""
+
+    subject: str
+    tone: Tone
+    sections: tuple[Section, ...]
+    notes: tuple[str, ...] = ()
+    """Remarks about the message itself."""
+
+    @property
+    def title(self) -> str:
+        """The subject as one short line."""
+        return one_line(self.subject, MAX_SUBJECT)
+
+    @property
+    def colour(self) -> str:
+        return "#2e7d32" if self.tone is Tone.GOOD else "#c62828"
+
+
+OUTPUT: Final = "Last lines of the output:"
+
+
+def as_text(message: Message) -> str:
+    """Return the message as plain text, which begins with the subject."""
+    return "\n\n".join(filter(None, (one_line(message.subject), body_text(message)))) + "\n"
+
+
+def body_text(message: Message) -> str:
+    """Return what follows the subject, as plain text."""
+    parts: list[str] = []
+    for section in message.sections:
+        title, text = one_line(section.title), "\n\n".join(filter(None, _blocks(section)))
+        parts.append(f"{title}\n{'-' * len(title)}\n{text}" if title else text)
+    parts.append("\n".join(map(one_line, message.notes)))
+    return "\n\n".join(filter(None, parts))
+
+
+def _blocks(section: Section) -> Iterator[str]:
+    yield one_line(section.text, MAX_TEXT)
+    width = max((len(label) for label, _ in section.facts), default=0) + 2
+    yield "\n".join(f"{label + ':':<{width}}{one_line(value)}" for label, value in section.facts)
+    if section.items:
+        caption = [section.caption] if section.caption else []
+        yield "\n".join([*caption, *(f"- {one_line(item)}" for item in section.items)])
+    if section.output:
+        yield "\n".join([OUTPUT, *(f"  | {line}" for line in plain(section.output).split("\n"))])
+    yield one_line(section.advice, MAX_TEXT)
+    yield "\n".join(f"{link.text}: {link.url}" for link in section.links)
+
+
+# ---- A message as HTML, for mail. Styles are inline, because many mail programs ignore others.
+
+_FONT: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif"
+
+
+def as_html(message: Message) -> str:
+    """Return a page without scripts, pictures or anything that has to be loaded."""
+    body = "".join(part for section in message.sections for part in _section(section))
+    notes = "".join(
+        f'<p style="margin:8px 0;opacity:.75;font-size:13px">{_escaped(note)}</p>' for note in message.notes
+    )
+    return (
+        '<!doctype html><html lang="en"><head><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">'
+        f'<title>{_escaped(message.subject)}</title></head><body style="margin:0;padding:16px;{_FONT}">'
+        f'<div style="max-width:680px;border-top:4px solid {message.colour};padding-top:8px">'
+        f'<h1 style="margin:8px 0 16px;font-size:20px;line-height:1.3">{_escaped(message.subject)}</h1>'
+        f"{body}{notes}</div></body></html>\n"
+    )
+
+
+def _section(section: Section) -> Iterator[str]:
+    if section.title:
+        yield f'<h2 style="margin:24px 0 8px;font-size:16px">{_escaped(section.title)}</h2>'
+    if section.text:
+        yield _paragraph(section.text)
+    if section.facts:
+        rows = "".join(
+            f'<tr><th scope="row" style="padding:2px 16px 2px 0;text-align:left;vertical-align:top;font-weight:normal;'
+            f'white-space:nowrap;opacity:.75">{_escaped(label)}</th>'
+            f'<td style="padding:2px 0">{_escaped(value)}</td></tr>'
+            for label, value in section.facts
+        )
+        yield f'<table style="margin:8px 0;border-collapse:collapse;font-size:15px">{rows}</table>'
+    if section.items:
+        yield _paragraph(section.caption) if section.caption else ""
+        items = "".join(f"<li>{_escaped(item)}</li>" for item in section.items)
+        yield f'<ul style="margin:8px 0;padding-left:20px">{items}</ul>'
+    if section.output:
+        yield _paragraph(OUTPUT)
+        yield (
+            '<pre style="margin:8px 0;padding:12px;border-radius:4px;background:#222;color:#eee;overflow-x:auto;'
+            'white-space:pre-wrap;overflow-wrap:anywhere;font:13px/1.4 ui-monospace,Menlo,Consolas,monospace">'
+            f"{escape(plain(section.output))}</pre>"
+        )
+    if section.advice:
+        yield _paragraph(section.advice)
+    if section.links:
+        links = "".join(
+            f'<a href="{escape(link.url)}" style="display:inline-block;margin:0 8px 8px 0;padding:6px 14px;'
+            f'border:1px solid #888;border-radius:4px;color:inherit;text-decoration:none">{_escaped(link.text)}</a>'
+            for link in section.links
+        )
+        yield f'<p style="margin:16px 0 8px">{links}</p>'
+
+
+def _paragraph(text: str) -> str:
+    return f'<p style="margin:12px 0 8px">{escape(one_line(text, MAX_TEXT))}</p>'
+
+
+def _escaped(text: str) -> str:
+    return escape(one_line(text))

@@ -1,0 +1,177 @@
+"""Sends messages to the services that Apprise speaks.
+
+Apprise can't acknowledge an incident, nor close one that another process has opened. So for paging services it only
+reads the URL."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from importlib.util import find_spec
+from typing import Any, Final, NamedTuple, TypeVar
+
+from dkronpy.cluster.config import Settings
+from dkronpy.features.alerts.messages.http import NotSent, quoted
+from dkronpy.features.alerts.messages.message import Link, Message, Tone, body_text, harmless
+from dkronpy.features.alerts.messages.shortening import clipped, fitted
+from dkronpy.features.alerts.messages.transports import Letter, ntfy
+from dkronpy.features.alerts.messages.transports.incidents import Desk, IncidentCourier
+from dkronpy.features.alerts.messages.transports.jsm import JsmDesk
+from dkronpy.features.alerts.messages.transports.opsgenie import OpsgenieDesk
+from dkronpy.features.alerts.messages.transports.pagerduty import PagerDutyDesk
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.util.threads import Threads
+
+_Result = TypeVar("_Result")
+
+_LOG: Final = logging.getLogger("apprise")
+_LOG.addHandler(logging.NullHandler())
+TIMEOUT: Final = 35.0
+"""Seconds until a service must have taken a message."""
+_THREADS: Final = Threads("Apprise", 200)
+
+
+class AppriseCourier(IncidentCourier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        """The channel's URL may be a list of several."""
+        url, errors = channel.apprise, list[NotSent]()
+        for place, service in enumerate(await _in_thread(url, lambda: _services(url))):
+            try:
+                await self._deliver(url, service, letter._replace(id=f"{letter.id}-{place}"))
+            except NotSent as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+
+    async def _deliver(self, url: str, service: Any, letter: Letter) -> None:
+        if desk := _DESKS.get(type(service).__name__):
+            await self.report(desk(service), letter)
+        else:
+            await _in_thread(url, lambda: _send(url, service, letter.message))
+
+    @staticmethod
+    def fault(channel: Channel, settings: Settings) -> str:
+        if channel.apprise and find_spec("apprise") is None:
+            return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
+        return ""
+
+
+COURIER: Final = AppriseCourier
+
+# ---- Calls Apprise, which blocks.
+
+
+async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
+    """Return the result of the work. Raises NotSent if it takes too long."""
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            return await _THREADS.run(work)
+    except TimeoutError:
+        raise NotSent(f"{_service(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
+
+
+def _service(url: str) -> str:
+    """Return how errors name the service. The rest of the URL is secret."""
+    return f"the service {url.partition('://')[0]}://"
+
+
+def _services(url: str) -> list[Any]:
+    try:
+        import apprise
+    except ImportError:
+        raise NotSent("this server can't use Apprise: install it with pip install 'dkronpy[apprise]'") from None
+
+    _LOG.propagate = False  # its warnings become part of the error, and its debug messages contain the URL
+    asset = apprise.AppriseAsset(
+        app_id="dkron",
+        app_desc="dkron",
+        app_url="",
+        image_url_mask="",
+        image_url_logo="",
+        async_mode=False,
+        interpret_emojis=False,
+        interpret_escapes=False,
+        storage_mode="memory",
+        service_timeout=TIMEOUT - 10,
+    )
+    services = apprise.Apprise(asset=asset)
+    if not services.add(url):
+        raise NotSent(f"{_service(url)} can't be used: check the URL with https://appriseit.com/services")
+    return [*services]
+
+
+def _send(url: str, service: Any, message: Message) -> None:
+    """Send the message as plain text."""
+    import apprise
+
+    text = fitted(message, lambda version: _text(service, version), lambda text: _fits(service, text))
+    good = message.tone is Tone.GOOD
+    result = apprise.Apprise(service, asset=service.asset).notify(
+        title=text.title,
+        body=text.body,
+        body_format=apprise.NotifyFormat.TEXT,
+        notify_type=apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE,
+    )
+    if not result:
+        why = "; ".join(entry.message for entry in result.logs())
+        raise NotSent(f"{_service(url)} did not take the message{quoted(why, [url.partition('://')[2]])}")
+
+
+# ---- Keeps to the lengths that Apprise knows for each service.
+
+
+class _Text(NamedTuple):
+    title: str
+    body: str
+
+
+def _text(service: Any, message: Message) -> _Text:
+    title, body = harmless(message.title), harmless(body_text(message).strip())
+    if not body:
+        return _Text("", clipped(title, service.body_maxlen))
+    return _Text(clipped(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)
+
+
+def _fits(service: Any, text: _Text) -> bool:
+    """Count bytes, and the title too: Apprise doesn't know how each service counts."""
+    if service.overflow_mode == "split":  # the URL asks for several messages
+        return True
+    limit = ntfy.BYTES if type(service).__name__ == "NotifyNtfy" else service.body_maxlen
+    whole = f"{text.title}\r\n{text.body}"
+    return len(whole.encode()) <= limit and not 0 < service.body_max_line_count <= whole.count("\n")
+
+
+# ---- Paging services, with the options of their URLs. A key in the URL is ignored: all jobs would share it.
+
+
+def _pagerduty(service: Any) -> Desk:
+    given = {
+        "source": service.source != "Apprise" and service.source,
+        "component": service.component != "Notification" and service.component,
+        "group": service.group,
+        "class": service.class_id,
+        "severity": service.severity,
+    }
+    fixed = {name: value for name, value in given.items() if value}
+    links = (Link("Link", service.click),) if service.click else ()
+    return PagerDutyDesk(service.integration_key, service.region_name, fixed, service.details, links)
+
+
+def _opsgenie(service: Any, desk: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
+    given = {
+        "responders": service.targets,
+        "tags": service.parse_url(service.url()).get("tags"),
+        "priority": service.priority != 3 and f"P{service.priority}",
+        "entity": service.entity,
+        "details": service.details,
+        "user": service.user,
+    }
+    return desk(service.apikey, service.region_name, {name: value for name, value in given.items() if value})
+
+
+def _jsm(service: Any) -> Desk:
+    return _opsgenie(service, JsmDesk)
+
+
+_DESKS: Final = {"NotifyPagerDuty": _pagerduty, "NotifyOpsgenie": _opsgenie, "NotifyJira": _jsm}

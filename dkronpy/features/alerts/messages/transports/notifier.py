@@ -1,0 +1,36 @@
+"""Lets the notifier of a package deliver a message."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from dkronpy.cluster.config import Settings
+from dkronpy.features.alerts.messages.http import NotSent, quoted
+from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.model.channel import Channel, notifier_fault
+from dkronpy.features.alerts.model.channel_secrets import split_secrets
+from dkronpy.plugins import Failed
+from dkronpy.plugins.contract import Task
+from dkronpy.plugins.process import work
+
+TIMEOUT: Final = 50.0
+"""Seconds until the message must have been delivered."""
+
+
+class NotifierCourier(Courier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        if fault := notifier_fault(channel.notifier):
+            raise NotSent(f"notifier {fault}")
+        try:
+            await work(Task("notifier", channel.notifier, channel.notifier_config, letter.as_json(), TIMEOUT))
+        except Failed as error:
+            secrets = split_secrets(channel)[1].values()
+            why = quoted(str(error), secrets, 500)
+            raise NotSent(f"notifier {channel.notifier} did not deliver the message{why}") from None
+
+    @staticmethod
+    def fault(channel: Channel, settings: Settings) -> str:
+        return notifier_fault(channel.notifier)
+
+
+COURIER: Final = NotifierCourier

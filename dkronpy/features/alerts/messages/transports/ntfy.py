@@ -1,0 +1,47 @@
+"""Publishes messages to a topic of ntfy."""
+
+from __future__ import annotations
+
+from typing import Final
+from urllib.parse import urlsplit
+
+from dkronpy.cluster.config import Settings
+from dkronpy.features.alerts.messages.http import Json, post, size
+from dkronpy.features.alerts.messages.markup import main_links, without_links
+from dkronpy.features.alerts.messages.message import Message, Tone, body_text
+from dkronpy.features.alerts.messages.shortening import fitted
+from dkronpy.features.alerts.messages.transports import Courier, Letter, Severity
+from dkronpy.features.alerts.model.channel import Channel
+
+BYTES: Final = 3800
+"""ntfy turns a text of over 4,096 bytes into a file, and the push services of phones take about 4,000 in all."""
+_BUTTONS: Final = 3
+_PRIORITIES: Final = {Severity.HIGH: 5, Severity.NORMAL: 3, Severity.LOW: 2}
+
+
+class NtfyCourier(Courier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        assert channel.ntfy is not None
+        parts, token = urlsplit(channel.ntfy.url), channel.ntfy.token
+        root, _, topic = parts.path.rstrip("/").rpartition("/")
+        body = fitted(letter.message, _body, lambda body: size(body) <= BYTES)
+        await post(
+            parts._replace(path=f"{root}/").geturl(),
+            {**body, "topic": topic, "priority": _PRIORITIES[letter.severity]},
+            "ntfy",
+            authorization=token and f"Bearer {token}",
+            secrets=[topic, token],
+        )
+
+
+COURIER: Final = NtfyCourier
+
+
+def _body(message: Message) -> Json:
+    links = main_links(message)[:_BUTTONS]
+    return {
+        "title": message.title,
+        "message": body_text(without_links(message, links)) or message.title,
+        "tags": ["white_check_mark" if message.tone is Tone.GOOD else "rotating_light"],
+        "actions": [{"action": "view", "label": link.text, "url": link.url} for link in links],
+    }

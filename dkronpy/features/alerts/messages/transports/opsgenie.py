@@ -1,0 +1,119 @@
+"""Keeps alerts in Opsgenie, through its Alert API."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import ClassVar, Final
+from urllib.parse import quote
+
+import msgspec
+
+from dkronpy.cluster.config import Settings
+from dkronpy.features.alerts.messages.http import Json, NotSent, Refused, decoded, get, post, quoted
+from dkronpy.features.alerts.messages.shortening import clipped
+from dkronpy.features.alerts.messages.transports import Letter, Severity
+from dkronpy.features.alerts.messages.transports.incidents import Desk, Incident, IncidentCourier
+from dkronpy.features.alerts.model.channel import Channel
+from dkronpy.util.plain_text import one_line
+
+REGIONS: Final = {"us": "https://api.opsgenie.com", "eu": "https://api.eu.opsgenie.com"}
+_PRIORITIES: Final = {Severity.HIGH: "P1", Severity.NORMAL: "P3", Severity.LOW: "P4"}
+_MESSAGE, _USER = 130, 100
+"""The most characters of an alert's message, and of a user's name."""
+_PAUSES: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
+"""Seconds between the questions whether a request has taken effect."""
+
+
+class _Receipt(msgspec.Struct, frozen=True, rename="camel"):
+    request_id: str
+
+
+class _Outcome(msgspec.Struct, frozen=True, rename="camel"):
+    is_success: bool = True
+    status: str = ""
+
+
+class _Status(msgspec.Struct, frozen=True):
+    data: _Outcome | None = None
+
+
+@dataclass(frozen=True)
+class OpsgenieDesk(Desk):
+    """`server` is a region or a URL. Every alert has the fields in `fixed`."""
+
+    service: ClassVar[str] = "Opsgenie"
+    regions: ClassVar[dict[str, str]] = REGIONS
+
+    key: str = field(repr=False)
+    server: str
+    fixed: Json = field(default_factory=Json)
+
+    async def trigger(self, incident: Incident) -> None:
+        await self._create(incident)
+
+    async def renew(self, incident: Incident) -> None:
+        await self._wait_for(await self._act("close", incident))
+        await self._create(incident)
+
+    async def acknowledge(self, incident: Incident) -> None:
+        await self._act("acknowledge", incident, user=clipped(one_line(incident.subject.by), _USER) or "dkron")
+
+    async def resolve(self, incident: Incident) -> None:
+        await self._act("close", incident)
+
+    async def test(self, incident: Incident) -> None:
+        outcome = await self._wait_for(await self._create(incident))
+        if outcome is not None and not outcome.is_success:
+            why = quoted(outcome.status, [self.key])
+            raise NotSent(f"{self.service} took the request, but made no alert: check the integration's rules{why}")
+        await self._act("close", incident)
+
+    async def _wait_for(self, answer: bytes) -> _Outcome | None:
+        """Wait until a request has taken effect. The service only promises that, so the next one could overtake it.
+        A key that may not read is always refused: then all pauses pass, and the outcome is unknown."""
+        url = self._url(f"/requests/{quote(decoded(answer, _Receipt, self.service).request_id, safe='')}")
+        for pause in _PAUSES:
+            await asyncio.sleep(pause)
+            with suppress(Refused):
+                status = await get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
+                return decoded(status, _Status, self.service).data
+        return None
+
+    async def _create(self, incident: Incident) -> bytes:
+        alert = {
+            "message": clipped(incident.title, _MESSAGE),
+            "alias": _alias(incident),
+            "description": incident.text,
+            "priority": _PRIORITIES[incident.severity],
+            "entity": incident.key,
+            "details": {link.text: link.url for link in incident.links},
+        }
+        return await self._post("", alert | self.fixed)
+
+    async def _act(self, action: str, incident: Incident, **fields: str) -> bytes:
+        path = f"/{quote(_alias(incident), safe='')}/{action}?identifierType=alias"
+        return await self._post(path, {"note": incident.title, **fields})
+
+    async def _post(self, path: str, fields: Json) -> bytes:
+        body, authorization = {"source": "dkron", **fields}, f"GenieKey {self.key}"
+        return await post(self._url(path), body, self.service, authorization=authorization, secrets=[self.key])
+
+    def _url(self, path: str) -> str:
+        server = self.regions.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/alerts")
+        return f"{server}/v2/alerts{path}"
+
+
+def _alias(incident: Incident) -> str:
+    """An alias becomes a part of a path, where proxies may decode a slash."""
+    return incident.key.replace("/", ":")
+
+
+class OpsgenieCourier(IncidentCourier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        assert channel.opsgenie is not None
+        await self.report(OpsgenieDesk(channel.opsgenie.key, channel.opsgenie.server), letter)
+
+
+COURIER: Final = OpsgenieCourier

@@ -1,0 +1,122 @@
+"""Delivers messages to web hooks."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from html import escape
+from typing import Any, Final
+from urllib.parse import quote_plus, urlsplit
+
+import msgspec
+from multidict import CIMultiDict
+
+from dkronpy.cluster.config import Settings
+from dkronpy.core.values.fields import SpecError
+from dkronpy.features.alerts.messages.http import NotSent, send
+from dkronpy.features.alerts.messages.message import harmless
+from dkronpy.features.alerts.messages.transports import Courier, Letter
+from dkronpy.features.alerts.model.channel import Channel, Webhook
+from dkronpy.util.net.hosts import join_host_port
+
+# ---- The templates of web hooks: text with `{{field}}`, or `{{field|filter}}`.
+
+_FIELD: Final = re.compile(r"\{\{(.*?)\}\}")
+_FILTERS: Final[Mapping[str, Callable[[str], str]]] = {"html": lambda text: escape(text, quote=False)}
+"""Besides `json`, which also takes other values than text."""
+
+
+class TemplateError(ValueError):
+    """Says what is wrong with a template."""
+
+
+def content_type(template: str) -> str:
+    """Return the type of a body, judged by how it begins."""
+    return "application/json" if re.match(r"\s*(\[|\{(?!\{))", template) else "text/plain; charset=utf-8"
+
+
+def render(template: str, values: Mapping[str, Any], type: str) -> str:
+    """Return the template with its fields replaced. Values are escaped so that they stay text in a body of this content
+    type. Raises TemplateError."""
+    inside = _escape(type)
+
+    def replaced(match: re.Match[str]) -> str:
+        name, *filters = (part.strip() for part in match[1].split("|"))
+        if name not in values:
+            raise TemplateError(f"there is no field {match[0][:40]}: use one of {', '.join(values)}")
+        value = values[name]
+        if isinstance(value, str) or filters != ["json"]:
+            value = harmless(value if isinstance(value, str) else json.dumps(value))
+        for index, filter in enumerate(filters):
+            if filter == "json" and index == len(filters) - 1:
+                return json.dumps(value)
+            if filter not in _FILTERS:
+                raise TemplateError(f"there is no filter {filter[:40]!r}: use json or html")
+            value = _FILTERS[filter](value)
+        return inside(value)
+
+    return _FIELD.sub(replaced, template)
+
+
+def _media_type(type: str) -> str:
+    """Return a content type without its parameters."""
+    return type.partition(";")[0].strip().lower()
+
+
+def _escape(type: str) -> Callable[[str], str]:
+    kind = _media_type(type)
+    if kind.endswith("json"):
+        return lambda text: json.dumps(text)[1:-1]  # the template has the quotes
+    if kind == "application/x-www-form-urlencoded":
+        return quote_plus
+    return escape if kind.endswith(("html", "xml")) else str
+
+
+# ---- Calls web hooks.
+
+
+class WebhookCourier(Courier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        hook = channel.webhook
+        assert hook is not None
+        parts, headers, values = urlsplit(hook.url), _headers(hook), letter.as_json()
+        where = f"the web hook at {join_host_port(parts.hostname or '', parts.port)}"
+        headers["Idempotency-Key"] = letter.id
+        try:
+            body = render(hook.body, values, headers["Content-Type"]) if hook.body else _everything(values)
+        except TemplateError as error:
+            raise NotSent(f"the body of {where} is not a valid template: {error}") from None
+        secrets = (hook.url.partition("://")[2], *hook.headers.values())
+        await send(hook.method, hook.url, body.encode(), where, headers=headers, secrets=secrets)
+
+    @staticmethod
+    def check(channel: Channel, sample: Letter) -> None:
+        """Fill in the template. The result must be JSON if the hook says so."""
+        hook = channel.webhook
+        if hook is None or not hook.body:
+            return
+        type = _headers(hook)["Content-Type"]
+        try:
+            body = render(hook.body, sample.as_json(), type)
+            if _media_type(type).endswith("json"):
+                msgspec.json.decode(body)
+        except TemplateError as error:
+            raise SpecError([("webhook.body", str(error))]) from None
+        except msgspec.DecodeError as error:
+            fix = 'write fields in quotes, as in {"text": "{{title}}"}, or set another Content-Type in headers'
+            raise SpecError([("webhook.body", f"does not result in JSON ({error}): {fix}")]) from None
+
+
+def _everything(values: Mapping[str, Any]) -> str:
+    """Return the body of a hook without a template. Slack and Mattermost show its `text`."""
+    return json.dumps({**values, "title": harmless(values["title"]), "text": harmless(values["text"])})
+
+
+def _headers(hook: Webhook) -> CIMultiDict[str]:
+    headers = CIMultiDict({"Content-Type": content_type(hook.body or "{")})
+    headers.update(hook.headers)
+    return headers
+
+
+COURIER: Final = WebhookCourier

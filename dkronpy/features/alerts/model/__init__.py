@@ -1,0 +1,1 @@
+"""The records of channels, notifications and silences."""

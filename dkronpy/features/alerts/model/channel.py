@@ -1,0 +1,282 @@
+"""Channels: where notifications go."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from enum import StrEnum
+from ipaddress import ip_address
+from operator import attrgetter
+from typing import Annotated, Any, Final, cast, get_args
+
+import msgspec
+from pydantic import AfterValidator, Field
+
+from dkronpy.core.model.calendar import Blackouts
+from dkronpy.core.model.outage import Escalation
+from dkronpy.core.options.options import OptionReader
+from dkronpy.core.options.processors import NOTIFIERS, Problems
+from dkronpy.core.values.document import Document, written_fields
+from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
+from dkronpy.features.alerts.model.channel_kinds import KINDS
+from dkronpy.features.alerts.model.channel_services import (
+    MAX_URL,
+    EventsIntegration,
+    Integration,
+    JiraIntegration,
+    Ntfy,
+    ServiceUrl,
+    checked_url,
+)
+
+MAX_RULES: Final = 50
+MAX_RECEIVERS: Final = 50
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
+MAIL_ADDRESS: Final = re.compile(r"[^\s@,;:<>()\"\[\]\\]+@[^\s@,;:<>()\"\\]+")
+_NAMED_ADDRESS: Final = re.compile(r"[^<>]*<([^<>]*)>")
+_HOST: Final = re.compile(r"[A-Za-z0-9_.-]+")
+_TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
+"""A token of HTTP: a method, or the name of a header."""
+_PAGING_SCHEMES: Final = ("pagerduty://", "opsgenie://", "jira://")
+_SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://.", re.DOTALL)
+
+
+def _line(text: str) -> str:
+    if _CONTROL.search(text):
+        raise ValueError("contains a line break or another control character: remove it")
+    return text
+
+
+def _address(text: str) -> str:
+    if not MAIL_ADDRESS.fullmatch(_line(text)):
+        raise ValueError(f"{text[:80]!r} is not a mail address: write one such as ops@example.com")
+    return text
+
+
+def _not_empty(receivers: tuple[str, ...]) -> tuple[str, ...]:
+    if not receivers:
+        raise ValueError("is empty: write at least one address")
+    return receivers
+
+
+def _sender(text: str) -> str:
+    named = _NAMED_ADDRESS.fullmatch(_line(text))
+    if text and not MAIL_ADDRESS.fullmatch(named[1] if named else text):
+        raise ValueError(f"{text[:80]!r} is not a sender: write dkron@example.com or Dkron <dkron@example.com>")
+    return text
+
+
+def _host(text: str) -> str:
+    if text and not _HOST.fullmatch(text):
+        try:
+            ip_address(text)
+        except ValueError:
+            fix = "write a name such as smtp.example.com, and its port in port"
+            raise ValueError(f"{text[:80]!r} is not a host: {fix}") from None
+    return text
+
+
+def _apprise(text: str) -> str:
+    if text and not _SCHEME.match(_line(text)):
+        raise ValueError("is not a URL of Apprise: write one such as slack://TOKEN/#channel or ntfy://topic")
+    return text
+
+
+def _method(text: str) -> str:
+    if not _TOKEN.fullmatch(text):
+        raise ValueError(f"{text[:80]!r} is not an HTTP method: write one such as POST")
+    return text.upper()
+
+
+def _header_name(text: str) -> str:
+    if not _TOKEN.fullmatch(text):
+        raise ValueError(f"{text[:80]!r} is not the name of a header: write one such as Authorization")
+    return text
+
+
+class Encryption(StrEnum):
+    """How the connection to a mail server is encrypted."""
+
+    AUTO = "auto"
+    """STARTTLS if the server offers it; TLS on port 465."""
+    STARTTLS = "starttls"
+    TLS = "tls"
+    NONE = "none"
+
+
+class Mail(Document, frozen=True, gc=False, omit_defaults=True):
+    """Mail by SMTP. Without a `host`, the servers' `mail-…` settings name the mail server and the login. These never
+    apply to another host."""
+
+    to: Annotated[
+        List[Annotated[Text, AfterValidator(_address)]], Field(max_length=MAX_RECEIVERS), AfterValidator(_not_empty)
+    ]
+    """The receivers' addresses."""
+    host: Annotated[Text, AfterValidator(_host)] = ""
+    """The mail server. Empty: that of the servers' settings."""
+    port: Annotated[int, Field(ge=0, le=65535)] = 0
+    """0: the usual port for the encryption."""
+    encryption: Annotated[Encryption, CHOICE] = Encryption.AUTO
+    """`auto` is STARTTLS if the server offers it, and TLS on port 465."""
+    username: Annotated[Text, AfterValidator(_line)] = ""
+    password: Text = ""
+    """Secret."""
+    sender: Annotated[Text, AfterValidator(_sender)] = ""
+    """Empty: that of the servers' settings."""
+
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Take addresses alone: `ops@example.com`, or a list of them."""
+        if isinstance(data, dict) and isinstance(data.get("to"), str):
+            return {**cast("dict[str, Any]", data), "to": [data["to"]]}
+        return {"to": [data]} if isinstance(data, str) else {"to": data} if isinstance(data, list) else data
+
+
+Headers = Annotated[
+    dict[Annotated[Key, AfterValidator(_header_name)], Annotated[Text, AfterValidator(_line)]],
+    Field(max_length=MAX_ENTRIES),
+]
+
+
+class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
+    """An HTTP request."""
+
+    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(checked_url)]
+    """Secret, because many services put a token into it."""
+    method: Annotated[Text, AfterValidator(_method)] = "POST"
+    headers: Headers = {}
+    """Secret."""
+    body: Value = ""
+    """A template. Empty: a JSON object with everything that the notification says."""
+
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Take a URL alone."""
+        return {"url": data} if isinstance(data, str) else data
+
+
+class Rule(Document, frozen=True, gc=False, omit_defaults=True):
+    """Selects the jobs for which every given condition holds."""
+
+    jobs: Annotated[List[Text], Field(max_length=100)] = ()
+    """Names. `*` stands for any text."""
+    tags: Texts = {}
+    metadata: Texts = {}
+    groups: Annotated[List[GroupName], Field(max_length=100)] = ()
+    """Concurrency groups, of which the job must name at least one."""
+    owner: Text = ""
+
+    def check(self) -> None:
+        if not (self.jobs or self.tags or self.metadata or self.groups or self.owner):
+            raise ValueError("has no condition: name jobs, tags, metadata, groups or an owner; jobs: ['*'] are all")
+
+
+class Receives(StrEnum):
+    """What a channel is told, whichever other channels are."""
+
+    URGENT = "urgent"
+    """Everything about urgent jobs, and urgent alarms."""
+    ALL = "all"
+    """Everything about all jobs, and all alarms."""
+
+
+class Channel(Document, frozen=True, gc=False, omit_defaults=True):
+    """A way to tell people. It has the field of exactly one of the `KINDS`."""
+
+    description: Text = ""
+    mail: Mail | None = None
+    webhook: Webhook | None = None
+    apprise: Annotated[str, Field(max_length=MAX_URL), AfterValidator(_apprise)] = ""
+    """The URL of a service, as Apprise writes it. Secret."""
+    notifier: Text = ""
+    """The name of a notifier from a package that all servers have."""
+    notifier_config: Values = {}
+    """Its options. Some of them are secret."""
+    default: bool = False
+    """Whether it is told about every job that neither names channels nor matches a rule, and about the cluster."""
+    cluster: bool = False
+    """Whether it is told about the cluster, even if it isn't a default channel."""
+    rules: Annotated[List[Rule], Field(max_length=MAX_RULES)] = ()
+    """It is told about the jobs that any of these rules selects."""
+    quiet: Blackouts = ()
+    """Times when messages wait, unless they are urgent. They then arrive as one digest."""
+    limit: Annotated[int, Field(ge=1, le=10_000)] = 20
+    """The most messages in an hour about the jobs of one owner. Urgent ones and those about the cluster never wait."""
+    escalate: Escalation | None = None
+    """Who is told next if nobody takes a failure of a job."""
+    slack: ServiceUrl = ""
+    """The URL of an incoming web hook of Slack. Secret."""
+    teams: ServiceUrl = ""
+    """The URL of a workflow's web hook in Microsoft Teams. Secret."""
+    mattermost: ServiceUrl = ""
+    """The URL of an incoming web hook of Mattermost. Secret."""
+    discord: ServiceUrl = ""
+    """The URL of a web hook of Discord. Secret."""
+    ntfy: Ntfy | None = None
+    pagerduty: EventsIntegration | None = None
+    opsgenie: Integration | None = None
+    alertmanager: ServiceUrl = ""
+    """The URL of Prometheus's Alertmanager. Secret, because it may contain a login."""
+    receives: Annotated[Receives, CHOICE] | None = None
+    """`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels."""
+    jsm: JiraIntegration | None = None
+
+    def check(self) -> None:
+        given = [name for name in KINDS if getattr(self, name)]
+        if len(given) != 1:
+            *others, last = KINDS
+            instead = f", not {' and '.join(given)}" if given else ""
+            raise ValueError(f"must have exactly one of {', '.join(others)} and {last}{instead}")
+        if self.notifier_config and not self.notifier:
+            raise ValueError("has notifier_config without a notifier: write its name in notifier")
+
+    @property
+    def kind(self) -> str:
+        """Return which of the `KINDS` it is."""
+        return next((kind for kind in KINDS if getattr(self, kind)), "apprise")
+
+    @property
+    def keeps_incidents(self) -> bool:
+        """Whether its service keeps an incident open for each job, until it is told that it is over."""
+        return KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(_PAGING_SCHEMES)
+
+    @property
+    def target(self) -> str:
+        """Return where messages go, without secrets."""
+        kind = KINDS[self.kind]
+        return kind.target(attrgetter(kind.inputs[0].path)(self))
+
+
+def record_in(name: str) -> type[Document] | None:
+    """Return the type of the record in a channel's field, if it has one."""
+    types = (part for field in written_fields(Channel) if field.name == name for part in get_args(field.type))
+    return next((part for part in types if isinstance(part, type) and issubclass(part, Document)), None)
+
+
+def notifier_fault(name: str) -> str:
+    """Return why this server can't use a notifier, and the fix; an empty text if it can."""
+    if name in NOTIFIERS.known:
+        return ""
+    others = f"write one of {', '.join(sorted(NOTIFIERS.known))}, or " if NOTIFIERS.known else ""
+    return f"{name[:80]!r} is unknown on this server: {others}install its package on every server"
+
+
+def notifier_problems(name: str, config: Mapping[str, str]) -> Problems:
+    """Return the problems in a notifier and its options, as (field, message that names the fix)."""
+    if fault := notifier_fault(name):
+        return [("notifier", fault)]
+    reader = OptionReader("notifier_config", config)
+    NOTIFIERS.read(name, config, reader)
+    reader.reject_others()
+    return reader.problems
+
+
+class ChannelRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A channel in the store. `channel` lacks the secrets: only `sealed` contains them, and `Channels.opened` returns
+    the complete channel. `secrets` names their fields. `since` in ns."""
+
+    channel: Channel
+    sealed: str = ""
+    since: int = 0
+    by: str = ""
+    secrets: tuple[str, ...] = ()

@@ -1,0 +1,113 @@
+"""The addresses and keys of the services that channels reach by HTTP.
+
+No error quotes a value, because most of them are secret."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Annotated, Any, Final
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, Field
+
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Text
+
+MAX_URL: Final = 2000
+
+
+def checked_url(text: str) -> str:
+    """Return a URL of HTTP. Raises ValueError."""
+    fix = "write https://host/path or http://host/path"
+    if any(char <= " " or char == "\x7f" for char in text):
+        raise ValueError(f"contains white space or control characters: {fix}")
+    try:
+        parts = urlsplit(text)
+        host, _ = parts.hostname, parts.port
+    except ValueError:
+        raise ValueError(f"is not a URL: {fix}") from None
+    if parts.scheme not in ("http", "https") or not host:
+        raise ValueError(f"has no host, or another scheme than http and https: {fix}")
+    return text
+
+
+def _topic_url(text: str) -> str:
+    if not re.fullmatch(r".*/[-\w]{1,64}/?", urlsplit(checked_url(text)).path, re.ASCII):
+        raise ValueError("does not end with a topic of 1 to 64 letters, digits, - and _: write https://ntfy.sh/TOPIC")
+    return text
+
+
+def _server(text: str) -> str:
+    if text in ("", "us", "eu"):
+        return text
+    if "://" not in text:
+        raise ValueError("is neither a region nor a URL: write us, eu or https://host")
+    return _public_url(text)
+
+
+def _public_url(text: str) -> str:
+    if text and set("@?#") & set(checked_url(text)):
+        raise ValueError("has a login or a query, but everybody can read this field: write https://host")
+    return text
+
+
+def _matching(pattern: str, fault: str) -> Callable[[str], str]:
+    def checked(text: str) -> str:
+        if not re.fullmatch(pattern, text, re.ASCII):
+            raise ValueError(fault)
+        return text
+
+    return checked
+
+
+_TOKEN: Final = _matching(r"[-\w]*", "is not an access token: write the one that begins with tk_")
+_INTEGRATION_KEY: Final = _matching(
+    r"\w{32}", "is not an integration key: write the 32 characters of an integration of the type Events API v2"
+)
+_API_KEY: Final = _matching(r"[-\w]+", "is not an API key: write that of an integration of the type API")
+
+ServiceUrl = Annotated[str, Field(max_length=MAX_URL), AfterValidator(lambda text: text and checked_url(text))]
+"""Empty if the channel is of another kind."""
+
+
+class Ntfy(Document, frozen=True, gc=False, omit_defaults=True):
+    """A topic of ntfy."""
+
+    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(_topic_url)]
+    """The server and the topic. Secret, because whoever knows a topic can often read it."""
+    token: Annotated[Text, AfterValidator(_TOKEN)] = ""
+    """An access token. Secret."""
+
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Take a URL alone."""
+        return {"url": data} if isinstance(data, str) else data
+
+
+class Integration(Document, frozen=True, gc=False, omit_defaults=True):
+    """An integration at a paging service."""
+
+    key: Annotated[Text, AfterValidator(_API_KEY)]
+    """Secret."""
+    server: Annotated[Text, AfterValidator(_server)] = ""
+    """`us`, `eu` or a URL. Empty: `us`."""
+
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Take a key alone."""
+        return {"key": data} if isinstance(data, str) else data
+
+
+class EventsIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
+    """An integration of the type Events API v2."""
+
+    key: Annotated[Text, AfterValidator(_INTEGRATION_KEY)]
+    """Secret."""
+
+
+class JiraIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
+    """An integration of the type API in Jira Service Management."""
+
+    server: Annotated[Text, AfterValidator(_public_url)] = ""
+    """A URL. Empty: Atlassian's, which is the same for all regions."""

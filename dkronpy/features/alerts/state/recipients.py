@@ -1,0 +1,68 @@
+"""Picks the channels that are told about a job."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping, Sequence
+
+from dkronpy.core.model.alert_state import Receiver
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.names import is_named
+from dkronpy.core.model.outage import OWNER, Urgency
+from dkronpy.features.alerts.model.channel import Channel, Receives, Rule
+
+
+def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
+    """Return the names of the job's channels: those that it names, or else those with a rule for it, or else the
+    default ones; and then those that receive all jobs of its level. A job that names nobody has none."""
+    if job.notify.to is None:
+        ruled = [name for name, channel in channels.items() if any(selects(rule, job) for rule in channel.rules)]
+        own = ruled or defaults(channels)
+    elif job.notify.to:
+        own = reachable(job, job.notify.to, channels)
+    else:
+        return []
+    urgent = job.notify.level is Urgency.URGENT
+    return own + [name for name, channel in channels.items() if name not in own and _receives(channel, urgent=urgent)]
+
+
+def reachable(job: Job, names: Sequence[str], channels: Mapping[str, Channel]) -> list[str]:
+    """Return the channels of these names. The default channels stand in for those that are missing."""
+    lacking = missing(job, names, channels)
+    return [*dict.fromkeys([name for name in names if name not in lacking] + (defaults(channels) if lacking else []))]
+
+
+def missing(job: Job, names: Iterable[str], channels: Container[str]) -> dict[str, str]:
+    """Return those of the names that stand for no receiver, each with the reason in words."""
+    return {
+        name: "the job has no owner_email" if name == OWNER else f"there is no channel {name}"
+        for name in names
+        if not (job.owner_email if name == OWNER else name in channels)
+    }
+
+
+def receiver_of(job: Job, channel: str) -> Receiver:
+    return channel, job.owner_email if channel == OWNER else ""
+
+
+def defaults(channels: Mapping[str, Channel]) -> list[str]:
+    return [name for name, channel in channels.items() if channel.default]
+
+
+def cluster_recipients(channels: Mapping[str, Channel], *, urgent: bool) -> list[str]:
+    """Return the names of the channels that are told of an alarm."""
+    return [name for name, one in channels.items() if one.cluster or one.default or _receives(one, urgent=urgent)]
+
+
+def _receives(channel: Channel, *, urgent: bool) -> bool:
+    return channel.receives is Receives.ALL or (urgent and channel.receives is Receives.URGENT)
+
+
+def selects(rule: Rule, job: Job) -> bool:
+    """Return whether every condition of the rule holds for the job. A rule without conditions selects every job."""
+    return (
+        (not rule.jobs or is_named(job.name, rule.jobs))
+        and rule.tags.items() <= job.tags.items()
+        and rule.metadata.items() <= job.metadata.items()
+        and (not rule.groups or not set(rule.groups).isdisjoint(job.concurrency_groups))
+        and (not rule.owner or rule.owner == job.owner)
+    )

@@ -1,0 +1,1 @@
+"""Writes channels, silences and alarms to the store."""

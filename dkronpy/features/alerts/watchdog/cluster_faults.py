@@ -1,0 +1,225 @@
+"""The faults of the whole cluster, in words for people. `docs/notifications.md` lists their alarms."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.records import Pause
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
+from dkronpy.features.alerts.messages.message import sentence
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.feature import Host
+from dkronpy.util.plain_text import one_line
+
+LASTING: Final = 300.0
+"""Seconds after which most faults become alarms. A node can restart in that time."""
+HISTORY_AWAY: Final = 120.0
+DEFERRED: Final = 900.0
+"""Mail servers may defer the first message of a new sender for some minutes."""
+LONG_PAUSE: Final = 86400 * SECOND
+
+NAMED: Final = 5
+"""How many jobs or owners a message names."""
+NAMED_DOUBLED: Final = 20
+_UNHEARD: Final = (
+    "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
+    "after the repair."
+)
+
+
+def cluster_checks(host: Host) -> list[ClusterCheck]:
+    mirror = host.mirror
+
+    def history() -> dict[str, Fault]:
+        return {} if host.metrics.lead is None else history_faults(host.metrics.lead.history_away())
+
+    def pause() -> dict[str, Fault]:
+        return {} if mirror.pause is None or host.held() else pause_faults(mirror.pause.value, host.now())
+
+    def channels() -> dict[str, Fault]:
+        changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
+        return failing_channels((stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, host.now())
+
+    return [
+        ClusterCheck(
+            name="node",
+            probe=lambda: gone_nodes(host.nodes(), mirror.drains, host.failing_members()),
+            repaired="{of} is back",
+        ),
+        ClusterCheck(
+            name="store",
+            probe=lambda: store_faults(host.nodes(), host.failing_members()),
+            repaired="All members of the store work again",
+            raised_by=RaisedBy.LEADER_OR_DEPUTY,
+        ),
+        ClusterCheck(name="history", probe=history, repaired="The run history can be written again"),
+        ClusterCheck(name="pause", probe=pause, repaired="Scheduling is no longer paused"),
+        ClusterCheck(
+            name="channel",
+            probe=channels,
+            repaired="No message waits for the channel {of} any more",
+            repaired_of={OWNER: "No message waits for owners of jobs any more"},
+            of_nodes=False,
+        ),
+    ]
+
+
+def gone_nodes(
+    nodes: Sequence[Member], drained: Collection[str], failing_members: Mapping[str, str]
+) -> dict[str, Fault]:
+    """Return a fault for each node that has vanished. `failing_members` has a message for each member of the store
+    that does not work."""
+    return {
+        f"node/{node.name}": Fault(
+            f"The node {node.name} is gone.",
+            "It gets no runs, and those that were on it are lost unless it comes back soon. "
+            "Check its machine and its network. If you have removed it for good, this ends after a day."
+            + (f" {sentence(failing_members[node.name])}" if node.name in failing_members else ""),
+            LASTING,
+            node.name,
+        )
+        for node in nodes
+        if node.status is MemberStatus.FAILED and node.name not in drained
+    }
+
+
+def store_faults(nodes: Sequence[Member], failing_members: Mapping[str, str]) -> dict[str, Fault]:
+    faults: dict[str, Fault] = {}
+    gone = {node.name for node in nodes if node.status is MemberStatus.FAILED}  # they have an alarm, or are drained
+    if failing := sorted({text for member, text in failing_members.items() if member not in gone}):
+        faults["store"] = Fault(
+            "A member of the store does not work.",
+            f"{sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. If "
+            "you have removed one of an outside store, take it out of backend-machine.",
+            LASTING,
+            live=True,
+        )
+    return faults
+
+
+def history_faults(seconds_away: float) -> dict[str, Fault]:
+    faults: dict[str, Fault] = {}
+    if seconds_away > 0:
+        faults["history"] = Fault(
+            "The run history can't be written.",
+            "Jobs still run, and their results wait on the nodes' disks. "
+            "Check that the history's database is up, has free space, and can be reached from the servers.",
+            HISTORY_AWAY,
+        )
+    return faults
+
+
+def pause_faults(pause: Pause, now: int) -> dict[str, Fault]:
+    faults: dict[str, Fault] = {}
+    if pause.holds and now - pause.since > LONG_PAUSE:
+        by = f" by {pause.by}" if pause.by else ""
+        reason = f": {pause.reason}" if pause.reason else ""
+        faults["pause"] = Fault(
+            "All scheduling has been paused for more than a day.",
+            f"It was paused{by} at {whole_seconds(pause.since)}{reason}. To resume it: dkron unpause",
+        )
+    return faults
+
+
+def failing_channels(notifications: Iterable[Notification], changed: Mapping[str, int], now: int) -> dict[str, Fault]:
+    """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. One that was
+    rejected counts for a day, or until its channel is `changed` (ns) or deleted. What was given up otherwise doesn't
+    count: it would keep the alarm for weeks."""
+    failing: dict[str, dict[str, str]] = {}  # the newest error by channel and address
+    for notification in sorted(notifications, key=lambda one: one.made):
+        errors = failing.setdefault(notification.channel, {})
+        if notification.sent:
+            errors.pop(notification.address, None)
+        elif notification.error and not notification.ended:
+            errors[notification.address] = notification.error
+        elif notification.rejected:
+            since = 0 if notification.channel == OWNER else changed.get(notification.channel, now)
+            if notification.ended > max(since, now - DAY):
+                errors[notification.address] = f"{notification.error}; that message is not sent again"
+    return {
+        f"channel/{channel}": _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
+        for channel, errors in failing.items()
+        if errors
+    }
+
+
+def _channel_fails(channel: str, errors: Mapping[str, str]) -> Fault:
+    return Fault(
+        f"Messages to the channel {channel} fail.",
+        f"{sentences([*errors.values()])} {_UNHEARD} To test the channel: dkron channel test {channel}",
+        DEFERRED,
+    )
+
+
+def _owners_fail(errors: Mapping[str, str]) -> Fault:
+    """Return what to say about the owners with these addresses. The title names none of them, because people who may
+    not see their jobs can read it."""
+    addresses = some([one_line(address, 100) for address in errors])
+    return Fault(
+        "Messages to owners of jobs fail.",
+        f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_UNHEARD} "
+        "To see which ones wait: dkron notification list",
+        DEFERRED,
+    )
+
+
+def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
+    """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
+    listed = some([f"{name} ({whole_seconds(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
+    return Fault(
+        f"{leader} leads, but does not start all jobs.",
+        f"These were due more than two minutes ago: {listed}. "
+        f"Restart the agent on {leader}, so that another server leads.",
+    )
+
+
+def multiplied_jobs(names: Sequence[str]) -> Fault:
+    """Return the fault that these jobs, which were made for a single node, run on several."""
+    return Fault(
+        "Jobs without tags now run more than once.",
+        f"The cluster has grown from one node, and every node runs them: {some(names, NAMED_DOUBLED)}. "
+        'To run each on one server, enter "dkron cluster untagged one". '
+        'To keep them on every node, enter "dkron cluster untagged all".',
+        live=True,
+    )
+
+
+def cut_off(server: str) -> Fault:
+    """Return the fault that a server sees neither the store nor a leader, although there is one."""
+    return Fault(
+        f"The server {server} can't reach the store.",
+        "Jobs run, but it can't take over if the leader fails. "
+        "Check the network between them, and the log of its agent.",
+        LASTING,
+    )
+
+
+def no_leader(*reasons: str) -> Fault:
+    """Return the fault of a cluster in which nobody can lead."""
+    return Fault(
+        "No job starts.",
+        f"{sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
+        "reached from the servers.",
+    )
+
+
+def some(names: Sequence[str], most: int = NAMED) -> str:
+    """Return the first names, and how many more there are."""
+    more = f" and {len(names) - most} more" if len(names) > most else ""
+    return ", ".join(names[:most]) + more
+
+
+def whole_seconds(ns: int) -> str:
+    """Return a time in whole seconds."""
+    return rfc3339(ns - ns % SECOND)
+
+
+def sentences(texts: Sequence[str]) -> str:
+    """Return clauses as sentences."""
+    return " ".join(map(sentence, texts))

@@ -1,0 +1,138 @@
+"""The jobs that don't work, and the orders in which they are listed."""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import NEVER, unhurried
+from dkronpy.api.base.shapes import JobProblem, Timestamp
+from dkronpy.core.model.outage import Outage, Problem, Urgency
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.alerts.api.silences import SilenceCache, SilenceShape, silence_shape
+from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.storage.catalog.chains import blockers, jobs_below
+from dkronpy.storage.catalog.job_names import state_of
+from dkronpy.storage.catalog.mirror import Change
+
+_GRAVITY: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
+"""The gravest problems have the lowest numbers."""
+_CHAINS_AT_ONCE: Final = 50
+"""For how many jobs the ancestors are searched before other tasks get a turn."""
+
+
+class OutageShape(msgspec.Struct, frozen=True, gc=False):
+    """A job that does not work."""
+
+    job: str
+    problem: JobProblem
+    since: Timestamp
+    count: int
+    """The number of runs that failed."""
+    node: str
+    """The node that is away, if that is the reason."""
+    detail: str
+    blocked: bool
+    """Whether it only waits for a broken job above it, and so has no run."""
+    silence: SilenceShape | None
+    """The active silence that covers it for all channels, a taken one first."""
+    flapping: bool
+    """Whether the job keeps failing and recovering."""
+    urgent: bool
+    """Whether the job's `notify.level` is `urgent`."""
+    blocks: int
+    """How many jobs can't run because of it."""
+
+
+class _Broken(NamedTuple):
+    job: str
+    outage: Outage
+    silence: str
+    flapping: bool
+    urgent: bool
+    blocks: int
+
+
+Order = Callable[[_Broken], tuple[int | str, ...]]
+"""A key to sort broken jobs by."""
+
+
+def latest(one: _Broken) -> tuple[int | str, ...]:
+    return -one.outage.since, one.job
+
+
+def gravest(one: _Broken) -> tuple[int | str, ...]:
+    return _GRAVITY[one.outage.problem], *latest(one)
+
+
+def worst(one: _Broken) -> tuple[int | str, ...]:
+    return not one.urgent, one.silence != "", _GRAVITY[one.outage.problem], -one.blocks, one.outage.since, one.job
+
+
+class Outages:
+    def __init__(self, context: Context, active: SilenceCache) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._blocked: Mapping[str, list[str]] | None = None
+        self._changes = 0
+        """Increases whenever `_blocked` is dropped."""
+        self._mirror.subscribe(self._changed, self._mirror.keys.job, self._mirror.keys.state)
+        self._active = active
+
+    async def first(
+        self, order: Order, visibility: Visibility, most: int, until: int = NEVER
+    ) -> tuple[int, list[OutageShape]]:
+        """Return how many of the outages that somebody may see began up to `until` (ns), and the first of them."""
+        blocked, silences, jobs = await self._blocked_jobs(), self._active.get(), visibility.jobs
+        now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
+        broken: list[_Broken] = []
+        async for name in unhurried(list(visibility.outages)):
+            state = state_of(self._mirror, name)
+            if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
+                continue
+            urgent = jobs[name].value.notify.level is Urgency.URGENT
+            blocks = sum(map(visibility.sees, blocked.get(name, ())))
+            broken.append(_Broken(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
+        surroundings = AlertSurroundings(self._context, visibility)
+        return len(broken), [
+            OutageShape(
+                job=name,
+                problem=outage.problem,
+                since=rfc3339(outage.since),
+                count=outage.count,
+                node=outage.node,
+                detail=visibility.seen_outage(name, outage).detail,
+                blocked=outage.blocked_by != "",
+                silence=silence_shape(id, stored_silences[id].value, surroundings, now) if id else None,
+                flapping=flapping,
+                urgent=urgent,
+                blocks=blocks,
+            )
+            for name, outage, id, flapping, urgent, blocks in heapq.nsmallest(most, broken, key=order)
+        ]
+
+    async def _blocked_jobs(self) -> Mapping[str, list[str]]:
+        """Return the jobs that wait for each broken one."""
+        if self._blocked is not None:
+            return self._blocked
+        mirror, changes = self._mirror, self._changes
+        blocked = defaultdict[str, list[str]](list)
+        dependents = {name for names in mirror.dependents.values() for name in names}
+        async for name in unhurried(dependents, _CHAINS_AT_ONCE):
+            for blocker in blockers(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
+                blocked[blocker].append(name)
+        if changes == self._changes:
+            self._blocked = blocked
+        return blocked
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        if any(change.kind == "jobs" or jobs_below(self._mirror, change) for change in changes):
+            self._blocked = None
+            self._changes += 1

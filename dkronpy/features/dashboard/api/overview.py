@@ -1,0 +1,338 @@
+"""GET /v1/overview: the cluster's health, running executions, the last day's problems, and upcoming fires."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from typing import Final
+
+import msgspec
+from aiohttp import web
+from msgspec import UNSET, UnsetType
+
+from dkronpy import __version__
+from dkronpy.api.base.access import PerVisibility, Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import (
+    Availability,
+    CheckResult,
+    ExecutionState,
+    PauseShape,
+    Timestamp,
+    pause_shape,
+    seconds_or_null,
+    time_or_null,
+)
+from dkronpy.api.cluster.monitoring import HistoryCheck
+from dkronpy.api.jobs.schedules import NextFires
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import JobStatus
+from dkronpy.core.model.nodes.member import MemberStatus
+from dkronpy.core.model.runs.execution import Execution, State, execution_id
+from dkronpy.core.planner.counters import usual_duration
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.api.silences import SilenceCache, SilenceShape, silence_shapes
+from dkronpy.features.alerts.api.surroundings import AlertSurroundings
+from dkronpy.features.alerts.model.notification import Alarm, node_of_alarm, title_of
+from dkronpy.features.alerts.store.alarms import open_alarms
+from dkronpy.features.alerts.store.silences import Silences
+from dkronpy.features.dashboard.api.last_day import LastDay, Minute
+from dkronpy.features.dashboard.api.outages import Outages, OutageShape, latest
+from dkronpy.features.migration.store.moves import moving_jobs
+from dkronpy.storage.catalog.job_names import state_of
+
+SHOWN_MINUTES: Final = 60
+SHOWN_RUNS: Final = 20
+SHOWN_OUTAGES: Final = 20
+_MINUTE: Final = 60 * SECOND
+
+
+class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
+    """A summary of an execution."""
+
+    id: str
+    job_name: str
+    state: ExecutionState
+    reason: str
+    trigger: str
+    node_name: str
+    attempt: int
+    fire_time: Timestamp | None
+    decided_at: Timestamp | None
+    started_at: Timestamp | None
+    finished_at: Timestamp | None
+    exit_code: int | None
+    error: str
+    """At most its first 500 characters."""
+    check: CheckResult
+    count: int
+    usual_seconds: float | UnsetType | None
+    """How long a successful run of the job usually takes. Only in `runs`."""
+
+
+class AlarmShape(msgspec.Struct, frozen=True):
+    """A fault of the cluster."""
+
+    name: str
+    text: str
+    """What is wrong and what to do. Callers who see only some jobs get the first sentence."""
+    since: Timestamp
+    by: str
+    """The server that noticed it."""
+    node: str
+    """The node that it is about, whose silences cover it. Empty if it is about none."""
+
+
+class MemberCountsShape(msgspec.Struct, frozen=True):
+    """The number of nodes. `servers` and `drained` only count those that are alive."""
+
+    alive: int
+    failed: int
+    left: int
+    servers: int
+    drained: int
+
+
+class JobCountsShape(msgspec.Struct, frozen=True):
+    """The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since."""
+
+    total: int
+    disabled: int
+    failing: int
+    in_outage: int
+    shadow: int
+    """Shadows count in `total`, `disabled` and `moving`, but in no other figure."""
+    moving: int
+    """Those that have a counterpart at an old scheduler."""
+
+
+class InFlightCountsShape(msgspec.Struct, frozen=True):
+    """The number of executions that have not ended, by state."""
+
+    running: int
+    dispatched: int
+    queued: int
+
+
+class DayCountsShape(msgspec.Struct, frozen=True):
+    """How many executions ended in the last day. Includes at most 10,000 from before this server started."""
+
+    success: int
+    failed: int
+    """Includes the killed ones."""
+    killed: int
+    skipped: int
+    missed: int
+
+
+class MinuteCountsShape(msgspec.Struct, frozen=True):
+    """The number of executions that ended in each of the last 60 minutes."""
+
+    start: Timestamp
+    success: list[int]
+    failed: list[int]
+    """Includes the killed ones."""
+    killed: list[int]
+    skipped: list[int]
+    missed: list[int]
+    late: list[float | None]
+    """The largest delay of a scheduled start, in seconds."""
+
+
+class UpcomingFireShape(msgspec.Struct, frozen=True, gc=False):
+    """A job's next fire."""
+
+    job: str
+    time: Timestamp
+
+
+class OverviewShape(msgspec.Struct, frozen=True):
+    """The cluster's health, running executions, the last day's problems, and upcoming fires."""
+
+    complete: bool
+    """False only in events, while the server is still reading the last day and computing the next fires."""
+    node: str
+    """The server that sends the response."""
+    version: str
+    leader: str | None
+    epoch: int
+    backend: str
+    store: Availability
+    history: Availability
+    """Whether this server can reach the history. If it can't, jobs still run, and their results are stored later."""
+    issues: list[str]
+    """What is wrong with this server."""
+    warnings: list[str]
+    """Faults that don't keep this server from working, or not yet, and that no alarm tells of."""
+    alarms: list[AlarmShape]
+    """The faults that the cluster has now, the oldest first."""
+    lag: float
+    """How many seconds the oldest fire has been due without being decided."""
+    pause: PauseShape
+    members: MemberCountsShape
+    jobs: JobCountsShape
+    in_flight: InFlightCountsShape
+    outages: list[OutageShape]
+    """Up to 20 jobs that don't work, the latest outage first."""
+    silences: list[SilenceShape]
+    """Those that are not over, the oldest first."""
+    runs: list[RunInShortShape]
+    """The newest that have not ended."""
+    problems: list[RunInShortShape]
+    """The newest failed or missed execution of each job in the last day."""
+    day: DayCountsShape
+    minutes: MinuteCountsShape
+    upcoming: list[UpcomingFireShape]
+    """Each job's next fire."""
+
+
+def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UNSET) -> RunInShortShape:
+    return RunInShortShape(
+        id=execution_id(execution.group, execution.attempt, execution.node),
+        job_name=execution.job,
+        state=execution.state,
+        reason=execution.reason,
+        trigger=execution.trigger.value,
+        node_name=execution.node,
+        attempt=execution.attempt,
+        fire_time=time_or_null(execution.fire),
+        decided_at=time_or_null(execution.decided),
+        started_at=time_or_null(execution.started),
+        finished_at=time_or_null(execution.finished),
+        exit_code=execution.exit_code,
+        error=execution.error[:500],
+        check=execution.check,
+        count=execution.count,
+        usual_seconds=usual_seconds,
+    )
+
+
+class OverviewRoutes:
+    """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
+
+    def __init__(
+        self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, active: SilenceCache
+    ) -> None:
+        self._context = context
+        self._services = context.services
+        self._mirror = context.services.mirror
+        self._last_days = last_days
+        self._next_fires = PerVisibility(lambda visibility: NextFires(self._mirror, context.job_json, visibility))
+        self._outages = Outages(context, active)
+        self._history_check = HistoryCheck(context.services.history)
+        self._silences = silences
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/overview", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        return answer(request, await self.body(self._context.visibility(request), whole=True))
+
+    async def body(self, visibility: Visibility, *, whole: bool = False) -> OverviewShape:
+        """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
+        incomplete unless `whole` is set. Raises HistoryError."""
+        last_day, next_fires = self._last_days.of(visibility), self._next_fires.of(visibility)
+        reading = last_day.ready()
+        finding = next_fires.find(self._services.now())
+        checking = self._history_check.check()
+        if whole:
+            await asyncio.shield(reading)
+            await asyncio.shield(finding)
+            await asyncio.shield(checking)
+        for task in (reading, finding, checking):
+            if task.done():
+                await task  # raises the task's exception, if any
+        _, outages = await self._outages.first(latest, visibility, SHOWN_OUTAGES)
+        complete = reading.done() and next_fires.known
+        now = self._services.now()
+        cluster, mirror = self._services.cluster, self._mirror
+        settings = self._services.settings()
+        surroundings = AlertSurroundings(self._context, visibility)
+        members = surroundings.members
+        in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
+        running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
+        day = last_day.minutes(1440)
+        states = Counter(run.state for run in running)
+        alarms = [
+            AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
+            for name, alarm in open_alarms(mirror).items()
+            if surroundings.may_read(f"{name} {_text(alarm, visibility)}")
+        ]
+        warnings = filter(surroundings.may_read, self._services.warnings())
+        return OverviewShape(
+            complete=complete,
+            node=settings.node_name,
+            version=__version__,
+            leader=cluster.leader(),
+            epoch=mirror.epoch.value.epoch if mirror.epoch is not None else 0,
+            backend=str(settings.backend),
+            store="ok" if mirror.healthy else "unavailable",
+            history="ok" if self._history_check.answers else "unavailable",
+            issues=[*filter(surroundings.may_read, self._services.faults())],
+            warnings=[warning for warning in warnings if not _repeats(warning, alarms)] + self._lacks(visibility),
+            alarms=alarms,
+            lag=round(next_fires.lag(now) / SECOND, 1),
+            pause=pause_shape(self._context.shown_pause, standby=self._context.dormant),
+            members=MemberCountsShape(
+                alive=sum(member.alive for member in members),
+                failed=sum(member.status is MemberStatus.FAILED for member in members),
+                left=sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
+                servers=sum(member.alive and member.is_server for member in members),
+                drained=sum(member.alive and member.name in mirror.drains for member in members),
+            ),
+            jobs=self._jobs(visibility),
+            in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
+            outages=outages,
+            silences=silence_shapes(self._context, self._silences, visibility),
+            runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
+            problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
+            day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _ENDS}),
+            minutes=_columns(day[-SHOWN_MINUTES:]),
+            upcoming=[UpcomingFireShape(job, rfc3339(time)) for time, job in next_fires.soonest()],
+        )
+
+    def _lacks(self, visibility: Visibility) -> list[str]:
+        """Return warnings about the visible jobs that rely on something that is missing."""
+        provisions, users = self._context.provisions, self._mirror.references
+        missing = filter(self._context.surroundings_of(visibility).sees_reference, filter(provisions.lack, users))
+        if visibility.unlimited:
+            return provisions.warnings({reference: users[reference] for reference in missing})
+        return provisions.warnings({reference: visibility.jobs.keys() & users[reference] for reference in missing})
+
+    def _usual_seconds(self, job: str) -> float | None:
+        return seconds_or_null(usual_duration(state_of(self._mirror, job)))
+
+    def _jobs(self, visibility: Visibility) -> JobCountsShape:
+        failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
+        jobs, states = visibility.jobs, self._mirror.states
+        failed = (name for name, entry in states.items() if entry.value.status in failing)
+        return JobCountsShape(
+            total=len(jobs),
+            disabled=sum(entry.value.disabled for entry in jobs.values()),
+            failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
+            in_outage=len(visibility.outages),
+            shadow=sum(entry.value.shadow for entry in jobs.values()),
+            moving=sum(job.name in jobs for job, _ in moving_jobs(self._mirror)),
+        )
+
+
+_ENDS: Final = DayCountsShape.__struct_fields__
+
+
+def _text(alarm: Alarm, visibility: Visibility) -> str:
+    """Return what somebody may read of an alarm. Only its title never names a job."""
+    return alarm.text if visibility.unlimited else title_of(alarm.title, alarm.text)
+
+
+def _repeats(warning: str, alarms: list[AlarmShape]) -> bool:
+    """Whether an alarm says what a warning says before its advice."""
+    return any(warning.partition(": ")[0].lower() in alarm.text.lower() for alarm in alarms)
+
+
+def _columns(minutes: list[Minute]) -> MinuteCountsShape:
+    counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _ENDS}
+    late = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
+    return MinuteCountsShape(start=rfc3339(minutes[0].number * _MINUTE), late=late, **counts)

@@ -1,0 +1,50 @@
+"""Views of the dashboard that are saved for everybody."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from urllib.parse import parse_qs, unquote
+
+import msgspec
+
+from dkronpy.core.values.fields import MAX_NAME
+
+MAX_VIEWS: Final = 50
+MAX_ADDRESS: Final = 2000
+_ADDRESS: Final = re.compile(r"#/[!-~]*")
+_PAGES_OF_A_JOB: Final = frozenset({"jobs", "edit", "compare"})
+
+
+class ViewRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """An address inside the dashboard, and when (ns) and by whom it was saved."""
+
+    address: str
+    since: int = 0
+    by: str = ""
+
+    @property
+    def jobs(self) -> list[str]:
+        """The jobs that the address names."""
+        path, _, query = self.address.removeprefix("#/").partition("?")
+        page, *rest = path.split("/")
+        in_path = rest[:1] if page in _PAGES_OF_A_JOB else []
+        return [*(unquote(name) for name in in_path if name), *parse_qs(query).get("job", ())]
+
+
+def check_view_name(name: str) -> str:
+    """Return the name if a view can have it. Raises ValueError."""
+    if not 1 <= len(name) <= MAX_NAME or name != name.strip():
+        raise ValueError(f"must have 1 to {MAX_NAME} characters, and no space at either end")
+    if "/" in name or not name.strip(".") or not name.isprintable():
+        raise ValueError("must not have a slash, an invisible character or only dots: use words")
+    return name
+
+
+def check_view_address(address: str) -> str:
+    """Return the address if it can only lead to a view of the dashboard. Raises ValueError."""
+    if len(address) > MAX_ADDRESS:
+        raise ValueError(f"has {len(address)} characters: at most {MAX_ADDRESS} are allowed")
+    if not _ADDRESS.fullmatch(address):
+        raise ValueError("must be a link to the dashboard from its # on, such as #/jobs?status=outage")
+    return address

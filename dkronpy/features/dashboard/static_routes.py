@@ -1,0 +1,188 @@
+"""Serves the dashboard."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import posixpath
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from functools import cache, cached_property
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.api.base.pages import REVALIDATE, redirect
+from dkronpy.api.base.requests import names
+
+# ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
+#
+# All of them are served under one folder that is named after a hash of their contents. Browsers can therefore cache
+# them forever, and modules can import each other by relative paths. Only the page that names the folder is always
+# requested.
+
+_TYPES: Final = {
+    ".css": "text/css; charset=utf-8",
+    ".html": "text/html; charset=utf-8",
+    ".js": "text/javascript; charset=utf-8",
+    ".svg": "image/svg+xml",
+}
+"""The media type of each suffix that is served. Other files, such as licences, are not."""
+_FRAME_STYLES: Final = ("css/base.css", "css/shell.css")
+"""The style sheets of the frame that the page shows while it loads. They are served as one."""
+_FIRST_STYLES: Final = ("css/parts.css",)
+"""All other style sheets are served as one, too: these first, then the rest by name."""
+_IMPORT: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
+_LATER_IMPORT: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)""")
+
+
+@dataclass(frozen=True)
+class File:
+    """One file with its entity tag."""
+
+    media_type: str
+    body: bytes
+    tag: str
+
+    @cached_property
+    def packed(self) -> bytes:
+        return gzip.compress(self.body, 9, mtime=0)
+
+
+def _file(path: str, body: bytes) -> File:
+    return File(_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
+
+
+class StaticFiles:
+    """The files in `folder`, and the page that loads them."""
+
+    def __init__(self, folder: Path) -> None:
+        bodies = {
+            path.relative_to(folder).as_posix(): path.read_bytes()
+            for path in sorted(folder.rglob("*"))
+            if path.suffix in _TYPES and path.is_file()
+        }
+        page = bodies.pop("index.html")
+        frame = b"".join(bodies.pop(path) for path in _FRAME_STYLES)
+        styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
+        bodies["styles.css"] = b"".join(bodies.pop(path) for path in styles)
+        bodies["frame.css"] = frame
+        imports = {path: _imports(_IMPORT, path, body) for path, body in bodies.items()}
+        first = _needed(imports, "main.js")
+        bodies |= _flattened(bodies, imports, first)
+        digest = hashlib.sha256(page)
+        for path, body in bodies.items():
+            digest.update(f"{path}\0{len(body)}\0".encode() + body)
+        self.folder: Final = digest.hexdigest()[:16]
+        self._files: Final = {path: _file(path, body) for path, body in bodies.items()}
+        links = "\n".join(f'<link rel="modulepreload" href="{self.folder}/{path}">' for path in first)
+        self.page: Final = _file(
+            "index.html", page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
+        )
+
+    def get(self, path: str) -> File | None:
+        """Return the file at a path within the folder."""
+        return self._files.get(path)
+
+
+def _imports(pattern: re.Pattern[bytes], path: str, body: bytes) -> list[str]:
+    """Return the paths of the modules that a module imports in this way."""
+    folder = posixpath.dirname(path)
+    return [posixpath.normpath(posixpath.join(folder, name.decode())) for name in pattern.findall(body)]
+
+
+def _needed(imports: Mapping[str, list[str]], module: str) -> list[str]:
+    """Return a module and all that it imports at once, directly or through others."""
+    modules = [module]
+    for path in modules:
+        modules += [name for name in dict.fromkeys(imports[path]) if name not in modules]
+    return modules
+
+
+def _flattened(
+    bodies: Mapping[str, bytes], imports: Mapping[str, list[str]], loaded: Collection[str]
+) -> dict[str, bytes]:
+    """Return the modules that are imported on demand, each with imports of all that it needs besides the `loaded` ones.
+    Browsers then ask for these together, and don't wait for one level of imports after the other."""
+
+    def flat(module: str) -> bytes:
+        root = "../" * module.count("/") or "./"
+        lines = (f"\nimport '{root}{path}';" for path in _needed(imports, module)[1:] if path not in loaded)
+        return bodies[module] + "".join(lines).encode()
+
+    later = {name for path, body in bodies.items() for name in _imports(_LATER_IMPORT, path, body)}
+    return {module: flat(module) for module in later}
+
+
+# ---- The routes of the dashboard. Its files are public, so they need no token.
+
+POLICY: Final = "; ".join(
+    (
+        "default-src 'none'",
+        "script-src 'self'",
+        "style-src 'self'",
+        "img-src 'self' data:",
+        "connect-src 'self'",
+        "base-uri 'none'",
+        "form-action 'none'",
+        "frame-ancestors 'none'",
+        "require-trusted-types-for 'script'",
+    )
+)
+"""Load nothing from other sites, run no inline scripts, and let no other page embed this one."""
+_HEADERS: Final = {
+    "Content-Security-Policy": POLICY,
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "Permissions-Policy": "camera=(), geolocation=(), microphone=(), payment=(), usb=()",
+    "Referrer-Policy": "no-referrer",
+    "Vary": "Accept-Encoding",
+    "X-Content-Type-Options": "nosniff",
+}
+_FOREVER: Final = "public, max-age=31536000, immutable"
+
+
+@cache
+def _packaged_files() -> StaticFiles:
+    return StaticFiles(Path(__file__).with_name("static"))
+
+
+class DashboardRoutes:
+    """`/ui/`, and the redirects to it."""
+
+    def __init__(self) -> None:
+        self._files = _packaged_files()
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/ui/", self.page),
+            web.get("/ui/index.html", self.page),
+            web.get("/ui", self.redirect),
+            web.get("/dashboard", self.redirect),
+            web.get("/dashboard/{view:.*}", self.redirect),
+            web.get("/ui/{folder}/{path:.+}", self.file),
+        ]
+
+    async def redirect(self, request: web.Request) -> web.Response:
+        return redirect(request)
+
+    async def page(self, request: web.Request) -> web.Response:
+        return _response(request, self._files.page, REVALIDATE)
+
+    async def file(self, request: web.Request) -> web.Response:
+        file = self._files.get(request.match_info["path"])
+        if file is None or request.match_info["folder"] != self._files.folder:
+            raise web.HTTPNotFound  # also for files of another version, whose page then reloads
+        return _response(request, file, _FOREVER)
+
+
+def _response(request: web.Request, file: File, keep: str) -> web.Response:
+    headers = {**_HEADERS, "Cache-Control": keep, "ETag": file.tag}
+    if names(request.headers.get("If-None-Match", ""), file.tag):
+        return web.Response(status=304, headers=headers)
+    headers["Content-Type"] = file.media_type
+    if "gzip" not in request.headers.get("Accept-Encoding", ""):
+        return web.Response(body=file.body, headers=headers)
+    return web.Response(body=file.packed, headers={**headers, "Content-Encoding": "gzip"})

@@ -1,0 +1,36 @@
+"""The views of the dashboard that are saved for everybody."""
+
+from __future__ import annotations
+
+from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.values.differences import FieldValues
+from dkronpy.core.values.fields import SpecError
+from dkronpy.features.dashboard.kinds import VIEWS
+from dkronpy.features.dashboard.model import MAX_VIEWS, ViewRecord
+from dkronpy.storage.catalog.kinds import RecordKind
+from dkronpy.storage.catalog.writing import NamedRecords
+
+
+class SavedViews(NamedRecords[ViewRecord]):
+    _audited_as = ObjectKind.VIEW
+
+    @property
+    def _kind(self) -> RecordKind[str, ViewRecord]:
+        return VIEWS
+
+    def _values(self, name: str, record: ViewRecord) -> FieldValues:
+        return {"address": record.address}
+
+    async def put(self, name: str, address: str, *, by: str) -> tuple[ViewRecord | None, ViewRecord]:
+        """Save a view, and return it as it was and as it is. Raises SpecError if there is no room for a new one."""
+
+        def make(old: ViewRecord | None) -> ViewRecord:
+            if old is None and len(self._mirror.table(VIEWS)) >= MAX_VIEWS:
+                raise SpecError([("name", f"at most {MAX_VIEWS} views can be saved for everybody: delete one first")])
+            return old if old and old.address == address else ViewRecord(address, self._now(), by)
+
+        return await self._put(name, make, by=by)
+
+    async def delete(self, name: str, *, by: str) -> ViewRecord | None:
+        """Delete a view, and return it as it was; None if there is none."""
+        return await self._delete(name, lambda _: None, by=by)

@@ -1,0 +1,332 @@
+"""/v1/drill: kill or freeze the leader, and learn what that has done to the jobs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Annotated, Any, Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.shapes import Timestamp
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.placement.targeting import EXPECTED
+from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND, format_duration, parse_with_unit
+from dkronpy.features.drill.model import AFTER, SETTLING, Condition, DrillFault, Strike, probe_for, strike_of
+from dkronpy.features.drill.verdict import Evidence, Finding, Mishap, judge, silence
+from dkronpy.storage.catalog.writing import EditConflict
+from dkronpy.storage.history.contract import Query
+from dkronpy.storage.history.store.history import KEPT
+
+LEAD: Final = 2_900_000_000
+"""The strike comes this long (ns) after a whole second. The probe has run twice by then, and its next fire has to wait
+for nearly all of the failover."""
+FROZEN: Final = 10 * SECOND
+MAX_FROZEN: Final = 30 * SECOND
+"""The watchdog of systemd and the probes of Kubernetes restart an agent that has hung for a minute."""
+_FIELDS: Final = ("fault", "duration", "node", "dry_run")
+_LOST: Final = 10_000
+"""How many of the newest lost executions are examined."""
+
+_Fault = Annotated[DrillFault, msgspec.Meta(title="DrillFault")]
+
+
+class DrillShape(msgspec.Struct, frozen=True):
+    """What a drill does."""
+
+    fault: _Fault
+    node: str
+    """The leader."""
+    pid: int
+    """The process of its agent."""
+    at: Timestamp
+    duration: str
+    """How long it is frozen; `0s` for a kill."""
+    supervisor: str
+    """What is expected to start it again after a kill. Empty: the drill itself."""
+    others: list[str]
+    """The servers that can take over."""
+    probe: str
+    """The temporary job that fires every second. Delete it to end the drill."""
+    no_probe: str
+    """Why that job can't run, so that only the other jobs are judged; else empty."""
+
+
+class DrillFindingShape(msgspec.Struct, frozen=True):
+    """Fires of one job that met the same fate."""
+
+    job: str
+    count: int
+    first: Timestamp
+    detail: str
+    """About the first of them."""
+
+
+class DrillResultShape(msgspec.Struct, frozen=True):
+    """What a fault has done. It covers the time from the probe's creation until shortly after the server is back."""
+
+    fault: _Fault
+    node: str
+    at: Timestamp
+    passed: bool
+    """Whether nothing was missed or run twice, and the server is back."""
+    leader: str
+    """The server that leads now."""
+    leader_changes: int
+    takeover_seconds: float | None
+    """From the fault until that server claimed the lead; null if the leader has not changed."""
+    back_seconds: float | None
+    """From the fault until the agent ran again; null if it is not back and healthy."""
+    pid: int | None
+    """The process of that agent."""
+    silence_seconds: float
+    """The longest time in which nothing started. With the probe, it is one second even without a fault."""
+    jobs: int
+    """How many jobs had fires, including the probe."""
+    fires: int
+    witnessed: int
+    """How many runs of the probe have noted their own start on their servers, apart from the history."""
+    late: list[DrillFindingShape]
+    """Started a second or more after they were due."""
+    skipped: list[DrillFindingShape]
+    """Left out by the job's own rules, such as `concurrency: forbid`."""
+    missed: list[DrillFindingShape]
+    twice: list[DrillFindingShape]
+    lost: list[DrillFindingShape]
+    """Runs whose result became unknown, as when a container ends with its agent."""
+
+
+class DrillRoutes:
+    def __init__(self, context: Context, ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]) -> None:
+        self._context = context
+        self._services = context.services
+        self._mirror = context.services.mirror
+        self._ask_server = ask_server
+        """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/drill", self.begin), web.get("/v1/drill", self.result)]
+
+    def _servers(self) -> dict[str, Member]:
+        """Return the servers that have not left, by name."""
+        members = sorted(self._services.cluster.members(), key=lambda member: member.name)
+        return {m.name: m for m in members if m.is_server and m.status in EXPECTED}
+
+    async def _condition(self, server: Member, strike: Strike | None = None) -> Condition:
+        """Return a server's condition. If it does not answer, that is its fault."""
+        if not server.alive:
+            return Condition(0, ("it is not alive",))
+        try:
+            return await self._ask_server(server, strike)
+        except ConnectionError as error:
+            return Condition(0, (f"it can't be asked: {error}",))
+
+    async def _conditions(self, servers: Mapping[str, Member]) -> dict[str, Condition]:
+        return dict(zip(servers, await asyncio.gather(*map(self._condition, servers.values())), strict=True))
+
+    # ---- the beginning
+
+    @needs(Need.ADMIN)
+    async def begin(self, request: web.Request) -> web.Response:
+        """Create the probe, and tell the leader when to strike. With `dry_run`, only say what would happen."""
+        fault, frozen, wanted, dry_run = _parsed(await json_object(request))
+        servers = self._servers()
+        conditions = await self._conditions(servers)
+        leader, epoch = self._fit_leader(conditions)
+        if wanted and wanted != leader:
+            raise Problem(409, f"{leader} leads now, not {wanted[:200]}: begin the drill again")
+        now = self._services.now()
+        strike = Strike(fault, leader, epoch, now - now % SECOND + LEAD, frozen)
+        no_probe = self._no_probe(strike, conditions)
+        if not dry_run:
+            await self._order(servers[leader], strike, by(request), probing=not no_probe)
+        shape = DrillShape(
+            fault=fault,
+            node=leader,
+            pid=conditions[leader].pid,
+            at=rfc3339(strike.at),
+            duration=format_duration(frozen),
+            supervisor=conditions[leader].supervisor,
+            others=[name for name in servers if name != leader],
+            probe=PROBE,
+            no_probe=no_probe,
+        )
+        return answer(request, shape)
+
+    def _fit_leader(self, conditions: Mapping[str, Condition]) -> tuple[str, int]:
+        """Return the leader and its epoch. Raises Problem 409 if the cluster is not fit for a drill."""
+        mirror, leader = self._mirror, self._services.cluster.leader()
+        if (probe := mirror.jobs.get(PROBE)) is not None:
+            if strike_of(probe.value) is None:
+                raise Problem(409, f"a drill needs the name of the job {PROBE}: give that job another name")
+            raise Problem(409, f"another drill is under way: wait for it, or end it by deleting the job {PROBE}")
+        if len(conditions) < 2:
+            raise Problem(409, "the cluster has no other server that could take over: add servers first")
+        if (pause := self._context.shown_pause) is not None and pause.holds:
+            raise Problem(409, "all scheduling is paused, so a drill would show nothing: resume it first")
+        if faults := [f"{name}: {fault}" for name, condition in conditions.items() for fault in condition.faults]:
+            raise Problem(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")
+        if leader is None or leader not in conditions or mirror.epoch is None:
+            raise Problem(409, "no server leads at the moment: try again")
+        if conditions[leader].pid == 1:
+            raise Problem(
+                409,
+                f"the agent of {leader} is process 1 of its container, which can't be killed or frozen from inside: "
+                "start it under an init such as tini",
+            )
+        return leader, mirror.epoch.value.epoch
+
+    def _no_probe(self, strike: Strike, conditions: Mapping[str, Condition]) -> str:
+        """Return why the probe can't run throughout the drill; "" if it can."""
+        usable = {name: condition for name, condition in conditions.items() if name not in self._mirror.drains}
+        if not usable.keys() - {strike.node}:
+            return "the other servers are drained"
+        if excluded := self._context.exclusions.at(probe_for(strike, disabled=False), strike.at):
+            return f"{excluded.by} excludes all jobs now"
+        return next((f"on {name}, {one.no_probe}" for name, one in usable.items() if one.no_probe), "")
+
+    async def _order(self, leader: Member, strike: Strike, author: str, *, probing: bool) -> None:
+        """Raises Problem, and the errors of the store."""
+        catalog = self._services.catalog
+        try:
+            await catalog.jobs.put(probe_for(strike, disabled=not probing), by=author, expect=0)
+        except EditConflict:
+            raise Problem(409, "another drill has just begun: wait for it") from None
+        detail = f"{strike.fault} for {format_duration(strike.frozen)}" if strike.frozen else strike.fault.value
+        catalog.auditor.note(author, Action.DRILLED, ObjectKind.NODE, leader.name, detail)
+        if faults := (await self._condition(leader, strike)).faults:
+            await catalog.jobs.delete(PROBE, by=author)  # without it, the leader does not strike
+            raise Problem(409, f"the drill is called off. {leader.name}: {'; '.join(faults)}")
+
+    # ---- the result
+
+    @needs(Need.ADMIN)
+    async def result(self, request: web.Request) -> web.Response:
+        """Return 204 until the server is back and every fire has its outcome, or until it is too late for that."""
+        probe, now = self._mirror.jobs.get(PROBE), self._services.now()
+        if probe is None or (strike := strike_of(probe.value)) is None:
+            raise Problem(404, "no drill is under way")
+        if now < strike.at + strike.frozen:
+            return web.Response(status=204)
+        conditions = await self._conditions(self._servers())
+        victim = conditions.get(strike.node, Condition(0))
+        if victim.spared:
+            raise Problem(409, f"the drill was called off, and {strike.node} is unharmed: {victim.spared}")
+        back = victim.awake > strike.at and not victim.faults
+        since, until = probe.value.created, min(victim.awake + AFTER, strike.latest_end) if back else strike.latest_end
+        if now < until:
+            return web.Response(status=204)
+
+        executions, _ = await self._context.executions.newest(Query(since=since))
+        ledger = [(fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until]
+        jobs = await self._evidence(since, until, executions, ledger)
+        findings = [finding async for evidence in unhurried(jobs) for finding in judge(evidence)]
+        if now < until + SETTLING and any(finding.open for finding in findings):
+            return web.Response(status=204)
+        findings += await self._lost(strike)
+        starts = (execution.started for execution in executions if execution.started is not None)
+        assert self._mirror.epoch is not None, "a server has led"
+        epoch = self._mirror.epoch.value
+        shape = DrillResultShape(
+            fault=strike.fault,
+            node=strike.node,
+            at=rfc3339(strike.at),
+            passed=back and not any(finding.mishap in (Mishap.MISSED, Mishap.TWICE) for finding in findings),
+            leader=epoch.node,
+            leader_changes=epoch.epoch - strike.epoch,
+            takeover_seconds=_seconds(epoch.claimed - strike.at) if epoch.epoch > strike.epoch else None,
+            back_seconds=_seconds(victim.awake - strike.at) if back else None,
+            pid=victim.pid if back else None,
+            silence_seconds=_seconds(silence(starts, since, until, now)),
+            jobs=len(jobs),
+            fires=sum(len(evidence.due) for evidence in jobs),
+            witnessed=len(ledger),
+            **{mishap.value: _by_job(one for one in findings if one.mishap is mishap) for mishap in Mishap},
+        )
+        return answer(request, shape)
+
+    async def _evidence(
+        self, since: int, until: int, executions: Sequence[Execution], ledger: Sequence[tuple[int, str]]
+    ) -> list[Evidence]:
+        """Return what is known about each job that had fires in (since, until]."""
+        by_job = defaultdict[str, list[Execution]](list)
+        for execution in executions:
+            by_job[execution.job].append(execution)
+        evidence: list[Evidence] = []
+        async for stored in unhurried(self._context.job_json.jobs()):
+            job = stored.value
+            if due := list(self._fires(job, since, until)):
+                kept = min(job.retention.count or self._services.settings().retention_count, KEPT)
+                evidence.append(Evidence(job, due, by_job[job.name], kept, ledger if job.name == PROBE else ()))
+        return evidence
+
+    def _fires(self, job: Job, since: int, until: int) -> Iterator[int]:
+        """Yield the fires in (since, until] that the cluster has to start by the job's present definition."""
+        schedule = None if job.external or job.ephemeral or job.shadow else readable_schedule(job)
+        fire = max(since, job.since)
+        while schedule is not None and (fire := next_fire(job, schedule, fire)) is not None and fire <= until:
+            if self._context.exclusions.at(job, fire) is None:
+                yield fire
+
+    async def _lost(self, strike: Strike) -> list[Finding]:
+        """Return the runs that were lost since the strike, however long before it they began."""
+        lost, _ = await self._context.executions.newest(Query(states=frozenset({State.LOST})), _LOST)
+        return [
+            Finding(Mishap.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
+            for run in reversed(lost)
+            if (run.finished or 0) >= strike.at
+        ]
+
+
+def _parsed(body: Mapping[str, Any]) -> tuple[DrillFault, int, str, bool]:
+    """Return the fault, how long (ns) it lasts, the expected leader, and whether it is a dry run. Unknown fields are
+    errors, because a misspelt `dry_run` would kill a server. Raises Problem 400."""
+    errors = [(name[:80], f"unknown field; there are {', '.join(_FIELDS)}") for name in body if name not in _FIELDS]
+    fault, duration, node, dry_run = map(body.get, _FIELDS)
+    frozen = FROZEN if fault == DrillFault.FREEZE else 0
+    if fault not in [*DrillFault]:
+        errors.append(("fault", "must be kill or freeze"))
+    elif duration is not None:
+        try:
+            if not frozen:
+                raise ValueError("only a freeze has one: leave it out")
+            if not SECOND <= (frozen := parse_with_unit(str(duration))) <= MAX_FROZEN:
+                raise ValueError(f"must be from 1s to {format_duration(MAX_FROZEN)}")
+        except ValueError as error:
+            errors.append(("duration", str(error)))
+    if not isinstance(node, str | None):
+        errors.append(("node", "must be the name of the leader"))
+    if not isinstance(dry_run, bool | None):
+        errors.append(("dry_run", "must be true or false"))
+    if errors:
+        raise invalid(*errors)
+    return DrillFault(fault), frozen, node or "", bool(dry_run)
+
+
+def _by_job(findings: Iterable[Finding]) -> list[DrillFindingShape]:
+    by_job = defaultdict[str, list[Finding]](list)
+    for finding in findings:
+        by_job[finding.job].append(finding)
+    return [
+        DrillFindingShape(job, len({one.fire for one in same}), rfc3339(same[0].fire), same[0].detail)
+        for job, same in by_job.items()
+    ]
+
+
+def _seconds(ns: int) -> float:
+    """Round a span. One between the clocks of two servers may be below zero."""
+    return round(max(ns, 0) / SECOND, 3)

@@ -1,0 +1,59 @@
+"""/v1/sources: this server's job directory and its state."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import (
+    Timestamp,
+    time_or_null,
+)
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.features.dsari.model import SourceReport, SourceState
+
+
+class SourceShape(msgspec.Struct, frozen=True):
+    """A server's job directory and its state."""
+
+    directory: str
+    state: SourceState
+    """`applied`: the cluster's jobs match it, except for `problems`. `refused`: it is invalid, so the earlier jobs
+    stay. `outdated`: another server has a newer version. `pending`: it can't be written to the store yet."""
+    looked_at: Timestamp | None
+    digest: str
+    """Identifies the content of all files."""
+    files: tuple[str, ...]
+    jobs: tuple[str, ...]
+    """The jobs that it defines."""
+    problems: tuple[str, ...]
+    warnings: tuple[str, ...]
+
+
+class SourceRoutes:
+    def __init__(self, sources: Callable[[], Sequence[SourceReport]]) -> None:
+        self._sources = sources
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/sources", self.all)]
+
+    @needs(Need.VIEW_ALL)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [_shape(report) for report in self._sources()])
+
+
+def _shape(report: SourceReport) -> SourceShape:
+    return SourceShape(
+        directory=report.directory,
+        state=report.state,
+        looked_at=time_or_null(report.at),
+        digest=report.digest,
+        files=report.files,
+        jobs=report.jobs,
+        problems=report.problems,
+        warnings=report.warnings,
+    )

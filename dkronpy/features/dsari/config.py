@@ -1,0 +1,335 @@
+"""Check a merged configuration: dsari's keys, and `dkron` for fields that only dkronpy has."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from typing import Any, Final, cast
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.unknown_fields import suggested_field, unknown_fields
+from dkronpy.core.options.shell import shell_syntax
+from dkronpy.core.values.document import written_fields
+from dkronpy.core.values.environment import env_mistakes, environment_text
+from dkronpy.core.values.scalars import as_switch, as_whole
+from dkronpy.core.values.units import SECOND, format_duration, parse_duration
+from dkronpy.features.dsari.config_files import Merged
+from dkronpy.features.dsari.values import InvalidConfig, Problem, read_environment, to_text
+
+_NAME: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
+GRACE: Final = 60.0
+"""The default time from TERM to KILL, in seconds."""
+MAX_SECONDS: Final = 3650 * 86400
+_MINUTES: Final = re.compile(r"([0-9]{1,9}):([0-5]?[0-9](?:\.[0-9]*)?)")
+_UNUSED: Final = {
+    "data_dir": "start the servers with --data-dir",
+    "database": "start the servers with --history",
+    "template_dir": "dkron report has its own pages; for others, read the runs with dkron execution list --format json",
+    "report_html_gz": "use dkron report --gzip",
+    "report_run_output_start": "use dkron report --output-start BYTES",
+    "report_run_output_end": "use dkron report --output BYTES",
+    "shutdown_kill_grace": "each job has its own max_execution_grace",
+}
+"""Keys without an effect, and what to use instead."""
+JOB_KEYS: Final = frozenset(
+    {
+        *("command", "command_append_run", "schedule", "schedule_timezone", "environment", "max_execution"),
+        *("max_execution_grace", "concurrency_groups", "concurrent_runs", "job_group", "jenkins_environment"),
+        *("render_reports", "dkron"),
+    }
+)
+TOP_KEYS: Final = frozenset(
+    {
+        *("config_d", "environment", "shutdown_kill_runs", "jobs", "job_groups", "concurrency_groups", "dkron"),
+        *_UNUSED,
+    }
+)
+_CLOSE: Final = 0.85
+"""How similar an undefined concurrency group must be to a defined one to give a warning, from 0 to 1."""
+_OTHER_NAMES: Final = {"env": "environment", "timezone": "schedule_timezone", "timeout": "max_execution"}
+"""What people write for some keys."""
+_EXAMPLES: Final = {
+    "jobs": "backup: {command: /opt/backup}",
+    "job_groups": "reports: {job_names: [daily, weekly], command: /opt/report}",
+    "concurrency_groups": "database: {max: 2}",
+    "dkron": "retries: 2",
+}
+_JOB_FIELDS: Final = frozenset(field.encode_name for field in written_fields(Job))
+
+
+@dataclass(frozen=True)
+class DsariJob:
+    """A job of dsari. `command` is quoted for a shell; times are in seconds, and 0 means no limit."""
+
+    name: str
+    place: str
+    command: str = ""
+    append_run: bool = False
+    schedule: str = ""
+    timezone: str = ""
+    environment: Mapping[str, str] = field(default_factory=dict[str, str])
+    max_execution: float = 0
+    grace: float = GRACE
+    groups: tuple[str, ...] = ()
+    concurrent: bool = False
+    job_group: str = ""
+    jenkins: bool = False
+    reported: bool = True
+    """Whether reports show the job."""
+    extra: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """Fields of dkronpy's jobs, under their names in the API."""
+
+
+@dataclass(frozen=True)
+class DsariConfig:
+    """A checked configuration. `groups` maps concurrency groups to their limits."""
+
+    jobs: tuple[DsariJob, ...]
+    groups: Mapping[str, int]
+    environment: Mapping[str, str]
+    kill_runs: bool
+    extra: Mapping[str, Any]
+    warnings: tuple[Problem, ...]
+
+
+def parse(merged: Merged) -> DsariConfig:
+    """Check a configuration. Raises InvalidConfig with all problems."""
+    reader = _Reader(merged)
+    config = reader.config()
+    if reader.problems:
+        raise InvalidConfig(list(dict.fromkeys(reader.problems)))  # a job group repeats them for each of its jobs
+    return config
+
+
+class _Reader:
+    """Reads a configuration, and collects problems and warnings."""
+
+    def __init__(self, merged: Merged) -> None:
+        self._merged = merged
+        self.problems: list[Problem] = []
+        self.warnings: list[Problem] = []
+
+    def config(self) -> DsariConfig:
+        top = _Section(self, self._merged.values, "", "")
+        top.known(TOP_KEYS)
+        for key, instead in _UNUSED.items():
+            if key in self._merged.values:
+                top.warn(key, f"has no effect in dkronpy: {instead}")
+        jobs = self._jobs(top)
+        if not jobs and "jobs" in self._merged.values and self._merged.values["jobs"] is None:
+            top.reject("jobs", "has no value, as if the file were cut off: write jobs: {} if there are none")
+        groups = self._groups(top)
+        for name, job in jobs.items():
+            for group in set(job.groups) - groups.keys():
+                if close := get_close_matches(group, groups, 1, _CLOSE):
+                    text = f"{group!r} is not defined, so its max is 1: did you mean {close[0]!r}?"
+                    self.warnings.append(Problem(f"{job.place}: jobs.{name}.concurrency_groups", text))
+        return DsariConfig(
+            jobs=tuple(jobs[name] for name in sorted(jobs)),
+            groups=groups,
+            environment=top.environment(),
+            kill_runs=top.flag("shutdown_kill_runs"),
+            extra=top.entries("dkron"),
+            warnings=tuple(dict.fromkeys((*self._merged.unread, *self.warnings))),
+        )
+
+    def file_of(self, section: str) -> str:
+        """Return the last file that has a top-level key. Empty: unknown."""
+        return self._merged.places.get(("", section), "")
+
+    def _jobs(self, top: _Section) -> dict[str, DsariJob]:
+        jobs: dict[str, DsariJob] = {}
+        for name, section in self._sections(top, "jobs").items():
+            section.known(JOB_KEYS)
+            jobs[name] = _job(name, section, section.text("job_group"))
+        for group, section in self._sections(top, "job_groups").items():
+            section.known(JOB_KEYS | {"job_names"})
+            for name in section.texts("job_names"):
+                if not _NAME.fullmatch(name) or name in (".", ".."):
+                    section.reject("job_names", f"{name[:80]!r} is not a valid job name")
+                    continue
+                if name in jobs:
+                    section.warn("job_names", f"replaces the job {name!r} of {jobs[name].place}")
+                jobs[name] = _job(name, section, group)
+        return jobs
+
+    def _groups(self, top: _Section) -> dict[str, int]:
+        groups: dict[str, int] = {}
+        for name, section in self._sections(top, "concurrency_groups").items():
+            section.known({"max"})
+            groups[name] = section.whole("max", 1, 100_000)
+        return groups
+
+    def _sections(self, top: _Section, key: str) -> dict[str, _Section]:
+        sections: dict[str, _Section] = {}
+        for name, value in top.entries(key).items():
+            place = self._merged.places.get((key, name), "")
+            if not _NAME.fullmatch(name) or name in (".", ".."):
+                text = f"{name[:80]!r} is not a valid name: use 1 to 64 letters, digits, blanks and . _ - + : @"
+                self.problems.append(Problem(f"{place}: {key}", text))
+            elif value is not None and not isinstance(value, dict):
+                self.problems.append(Problem(f"{place}: {key}.{name}", _not_an_object(key)))
+            else:
+                sections[name] = _Section(self, value or {}, place, f"{key}.{name}")
+        return sections
+
+
+class _Section:
+    """An object of the configuration, whose values are checked when they are read."""
+
+    def __init__(self, reader: _Reader, values: Mapping[Any, Any], file: str, path: str) -> None:
+        self._reader = reader
+        self._values = values
+        self.file = file
+        self.path = path
+
+    def known(self, keys: Collection[str]) -> None:
+        """Warn of unknown keys, and of unknown fields below `dkron`."""
+        for key in self._values:
+            if key not in keys:
+                self.warn(key[:80], f"is an unknown key{self._fix(key, keys)}")
+        extra = self._values.get("dkron") if "dkron" in keys else None
+        if isinstance(extra, dict):
+            for field, text in unknown_fields(Job, {"executor": "shell", **extra}):
+                self.warn(f"dkron.{field}", f"is an {text}")
+
+    def _fix(self, key: str, keys: Collection[str]) -> str:
+        ours = _OTHER_NAMES.get(key, "")
+        if ours not in keys and "dkron" in keys and key in _JOB_FIELDS:
+            return f": write dkron: {{{key}: …}}"
+        close = ours if ours in keys else suggested_field(key, keys)
+        return f": did you mean {close}?" if close else ""
+
+    def warn(self, key: str, text: str) -> None:
+        self._reader.warnings.append(self._problem(key, text))
+
+    def reject(self, key: str, text: str) -> None:
+        self._reader.problems.append(self._problem(key, text))
+
+    def value(self, key: str, default: object) -> object:
+        """Return the value; `default` if it is missing or null."""
+        value = self._values.get(key)
+        return default if value is None else value
+
+    def flag(self, key: str, *, default: bool = False) -> bool:
+        value = as_switch(self.value(key, default))
+        if not isinstance(value, bool):
+            self.reject(key, "must be true or false")
+        return value is True
+
+    def text(self, key: str) -> str:
+        text = to_text(self.value(key, ""))
+        if text is None:
+            self.reject(key, "must be a string")
+        return text or ""
+
+    def seconds(self, key: str, default: float) -> float:
+        value = self.value(key, default)
+        try:
+            seconds = _seconds(value) if isinstance(value, str) else value
+        except ValueError as error:
+            self.reject(key, str(error))
+            return default
+        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= MAX_SECONDS:
+            self.reject(key, f"must be seconds from 0 to {MAX_SECONDS}, or a duration such as 1h30m")
+            return default
+        if isinstance(value, str) and _MINUTES.fullmatch(value):
+            shown, hours = (format_duration(int(seconds * factor * SECOND)) for factor in (1, 60))
+            self.warn(key, f"{value} is read as {shown}, as in dsari: write {shown}, or {hours} if you mean hours")
+        return float(seconds)
+
+    def whole(self, key: str, default: int, most: int) -> int:
+        value = self.value(key, default)
+        number = as_whole(value.replace("_", "") if isinstance(value, str) else value)
+        if type(number) is not int or not 1 <= number <= most:
+            self.reject(key, f"must be a whole number from 1 to {most}")
+            return default
+        return number
+
+    def texts(self, key: str) -> list[str]:
+        """Return a list of texts. A text alone is a list of one."""
+        value = self.value(key, [])
+        texts = [to_text(part) for part in cast("list[object]", value if isinstance(value, list) else [value])]
+        if None in texts:
+            self.reject(key, "must be a list of strings")
+        return [text for text in texts if text is not None]
+
+    def entries(self, key: str) -> dict[str, Any]:
+        value = self.value(key, {})
+        if not isinstance(value, dict):
+            self.reject(key, _not_an_object(key))
+            return {}
+        return value
+
+    def environment(self) -> dict[str, str]:
+        value = self.value("environment", {})
+        variables = read_environment(value, self.reject)
+        if variables and isinstance(value, str):
+            for text in env_mistakes(environment_text(value)):
+                self.warn("environment", text)
+        return variables
+
+    def command(self, key: str) -> str:
+        """Return a command, with its words quoted for a shell."""
+        value = self.value(key, None)
+        if isinstance(value, list):
+            words = [to_text(part) for part in cast("list[object]", value)]
+        elif text := to_text(value):
+            try:
+                words = list[str | None](shlex.split(text))
+            except ValueError as error:
+                self.reject(key, f"can't be split into words: {error}")
+                return ""
+            if syntax := shell_syntax(text):
+                fix = "write [sh, -c, '…'], or put plain text in single quotes"
+                self.warn(key, f"contains {', '.join(syntax)}, which needs a shell: {fix}")
+        else:
+            words = list[str | None]() if value == "" else [None]
+        given = [word for word in words if word is not None]
+        if len(given) < len(words):
+            self.reject(key, "is missing" if value is None else "must be a string, or a list of strings and numbers")
+        elif not given or not given[0]:
+            self.reject(key, "is empty")
+        return shlex.join(given)
+
+    def _problem(self, key: str, text: str) -> Problem:
+        path = f"{self.path}.{key}" if self.path else key
+        file = self.file or self._reader.file_of(key.partition(".")[0])
+        return Problem(f"{file}: {path}" if file else path, text)
+
+
+def _not_an_object(key: str) -> str:
+    return f"must be an object, as in {key}: {{{_EXAMPLES[key]}}}"
+
+
+def _job(name: str, section: _Section, job_group: str) -> DsariJob:
+    return DsariJob(
+        name=name,
+        place=section.file,
+        command=section.command("command"),
+        append_run=section.flag("command_append_run"),
+        schedule=section.text("schedule"),
+        timezone=section.text("schedule_timezone"),
+        environment=section.environment(),
+        max_execution=section.seconds("max_execution", 0),
+        grace=section.seconds("max_execution_grace", GRACE),
+        groups=tuple(dict.fromkeys(section.texts("concurrency_groups"))),
+        concurrent=section.flag("concurrent_runs"),
+        job_group=job_group,
+        jenkins=section.flag("jenkins_environment"),
+        reported=section.flag("render_reports", default=True),
+        extra=section.entries("dkron"),
+    )
+
+
+def _seconds(text: str) -> float:
+    """Read seconds as dsari's YAML has them (1_000, 1:30), or a duration such as 1h30m. Raises ValueError."""
+    if match := _MINUTES.fullmatch(text):
+        return int(match[1]) * 60 + float(match[2])
+    try:
+        return float(text)
+    except ValueError:
+        return parse_duration(text) / SECOND

@@ -1,0 +1,337 @@
+"""Keeps the cluster's jobs in line with a job directory."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.records import ConcurrencyGroup
+from dkronpy.features.alerts.kinds import CHANNELS
+from dkronpy.features.dsari.config_files import signature
+from dkronpy.features.dsari.jobs import Content, load
+from dkronpy.features.dsari.kinds import SOURCES
+from dkronpy.features.dsari.model import SourceReport, SourceState
+from dkronpy.features.dsari.sources import Sources
+from dkronpy.features.dsari.values import InvalidConfig
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.writing import EditConflict, HasDependents, JobError, JobNotFound, ParentNotFound
+from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.threads import Threads
+
+log = logging.getLogger(__name__)
+
+# ---- Writes the directory's jobs and concurrency groups to the store, and removes those that have disappeared.
+#
+# Each write fails if the job has changed since it was read, so several servers and users can write at the same time.
+
+BATCH: Final = 100
+"""The number of jobs handled before other tasks get a turn."""
+
+
+class JobWriter:
+    """Writes the content of the directory `source` while `is_current` returns true. Jobs that have disappeared are
+    disabled and marked (`Job.removed_from`); with `delete` they are deleted with their history."""
+
+    def __init__(self, catalog: Catalog, source: str, *, by: str, delete: bool, is_current: Callable[[], bool]) -> None:
+        self._mirror = catalog.mirror
+        self._jobs = catalog.jobs
+        self._groups = catalog.groups
+        self._source = source
+        self._by = by
+        self._delete = delete
+        self._is_current = is_current
+
+    async def define(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> list[str]:
+        """Write the jobs and groups that differ. Returns the problems. Raises StoreError."""
+        problems = [await self._define_group(name, places) for name, places in groups.items()]
+
+        async def put(name: str) -> None:
+            await self._put(jobs[name])
+
+        return [problem for problem in problems if problem] + await self._each(jobs, put)
+
+    def missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
+        """Return the stored jobs and groups that came from the directory but are no longer in it."""
+        return (
+            [name for name, job in self._mirror.jobs.items() if name not in jobs and self._ours(job.value)],
+            [
+                name
+                for name, group in self._mirror.concurrency_groups.items()
+                if name not in groups and self._ours(group.value)
+            ],
+        )
+
+    async def remove(self, jobs: Iterable[str], groups: Iterable[str]) -> list[str]:
+        """Disable or delete missing jobs and groups. Returns the problems. Raises StoreError."""
+        problems = await self._each(jobs, self._remove)
+        for name in groups:
+            if self._is_current():
+                await self._remove_group(name)
+        return problems
+
+    def orphans(self, jobs: Mapping[str, Job]) -> list[str]:
+        """Return a problem for each job whose parent is no longer in the directory."""
+        known = self._mirror.jobs
+        return [
+            f"job {name}: its parent {parent} is disabled, because it is no longer in {self._source}"
+            for name, job in jobs.items()
+            for parent in job.parents
+            if parent in known and known[parent].value.removed_from == self._source
+        ]
+
+    def _ours(self, record: Job | ConcurrencyGroup) -> bool:
+        """Return whether to remove it if the directory no longer defines it. With `delete` that includes jobs that
+        another server has only disabled."""
+        return record.source == self._source or (self._delete and record.removed_from == self._source)
+
+    async def _put(self, job: Job) -> None:
+        """Raises JobError, StoreError."""
+        current = self._mirror.jobs.get(job.name)
+        old = None if current is None else current.value
+        if (
+            old is not None
+            and _is_users(old)
+            and msgspec.structs.replace(job, since=old.since, created=old.created, source="") != old
+        ):
+            raise JobError(
+                "name", "a different job of this name exists outside this directory: delete or rename one of them"
+            )
+        await self._jobs.put(job, by=self._by)
+        if old is not None and old.removed_from:
+            log.info("job is back in its directory: enabled again", extra=self._extra(job.name))
+
+    async def _remove(self, name: str) -> None:
+        """Raises HasDependents, StoreError."""
+        while (job := self._mirror.jobs.get(name)) is not None and self._ours(job.value):
+            try:
+                if self._delete:
+                    await self._jobs.delete(name, by=self._by, expect=job.revision, take=True)
+                    log.warning("job is no longer in its directory: deleted", extra=self._extra(name))
+                else:
+                    off = msgspec.structs.replace(job.value, source="", removed_from=self._source, disabled=True)
+                    await self._jobs.put(off, by=self._by, expect=job.revision, take=True)
+                    log.warning(
+                        "job is no longer in its directory: disabled until it is back; its history is kept",
+                        extra=self._extra(name),
+                    )
+            except (EditConflict, JobNotFound):
+                continue  # changed or deleted in the meantime
+            return
+
+    async def _define_group(self, name: str, places: int) -> str:
+        """Define a group. Returns the problem, or an empty string. Raises StoreError."""
+        group = self._mirror.concurrency_groups.get(name)
+        old = ConcurrencyGroup(places) if group is None else group.value
+        if group is not None and _is_users(old) and old.max != places:
+            return f"concurrency group {name}: a different group of this name exists outside this directory: delete it"
+        try:
+            if group is None or (old.max, old.source) != (places, self._source):
+                await self._groups.define(name, places, old.description, by=self._by, source=self._source)
+        except JobError as error:
+            return f"concurrency group {name}: {error}"
+        return ""
+
+    async def _remove_group(self, name: str) -> None:
+        """Remove a group from the directory. Unless it is deleted, it keeps its limit, because other jobs may use
+        it."""
+        group = self._mirror.concurrency_groups.get(name)
+        if group is None or not self._ours(group.value):
+            return
+        if self._delete:
+            await self._groups.undefine(name, by=self._by, source=self._source)
+        else:
+            old = group.value
+            await self._groups.define(name, old.max, old.description, by=self._by, take=True, removed_from=self._source)
+        log.warning("concurrency group %s is no longer in its directory", name, extra=self._extra())
+
+    async def _each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
+        """Call `write` for each job while the content is current. Retries jobs that need another one first, such as
+        dependents whose parents come later. Returns the problems."""
+        left = list(names)
+        problems: list[str] = []
+        while left:
+            later: dict[str, JobError] = {}
+            for number, name in enumerate(left, 1):
+                if not self._is_current():
+                    return problems
+                if number % BATCH == 0:
+                    await asyncio.sleep(0)
+                try:
+                    await write(name)
+                except (ParentNotFound, HasDependents) as error:
+                    later[name] = error
+                except JobError as error:
+                    problems.append(f"job {name}: {error}")
+            if len(later) == len(left):
+                return problems + [f"job {name}: {error}" for name, error in later.items()]
+            left = list(later)
+        return problems
+
+    def _extra(self, job: str = "") -> dict[str, str]:
+        return {"directory": self._source} | ({"job": job} if job else {})
+
+
+def _is_users(record: Job | ConcurrencyGroup) -> bool:
+    """Return whether a user created it: it has never belonged to a directory."""
+    return not (record.source or record.removed_from)
+
+
+# ---- Notices when the directory changes.
+#
+# The watcher checks the directory twice a second, and applies it once a change has settled, or at once after `reload`.
+# Jobs record the directory they come from (`Job.source`). Jobs that disappear are removed only after some seconds, as
+# files can be missing for a moment while they are saved or copied. An invalid directory changes nothing. Unchanged jobs
+# are not written, so several servers can follow the same directory.
+
+INTERVAL: Final = 0.5
+"""Seconds between two checks of the directory."""
+RETRY: Final = 5.0
+"""Seconds until the same content is applied again, if the store failed or jobs have disappeared."""
+
+
+class JobWatcher:
+    """Follows one server's job directory. With `delete`, jobs that disappear are deleted with their history
+    instead of disabled."""
+
+    def __init__(self, path: Path, node: str, catalog: Catalog, *, delete: bool = False) -> None:
+        self.report = SourceReport(str(path))
+        """The result of the last attempt."""
+        self._path = path
+        self._node = node
+        self._catalog = catalog
+        self._mirror = catalog.mirror
+        self._sources = Sources(catalog.store, catalog.mirror, time.time_ns)  # the clock that dates this server's files
+        self._now = catalog.now
+        self._delete = delete
+        self._files = Threads(f"the job directory {path}")
+        self._reload = asyncio.Event()
+        self._included: Path | None = None
+        """The directory of further files, according to the last configuration."""
+        self._incomplete = ""
+        """The digest of the last applied content, if jobs had disappeared from it."""
+
+    def reload(self) -> None:
+        """Apply the directory at once, even if another server has newer files."""
+        self._reload.set()
+
+    async def run(self) -> None:
+        """Follow the directory until cancelled."""
+        await self._mirror.loaded.wait()
+        before: object = None
+        applied: object = None
+        force = False
+        while True:
+            force = force or self._reload.is_set()
+            self._reload.clear()
+            now = await self._files.run(signature, self._path, self._included)
+            if force or (now == before and now != applied):
+                settled = await self._sync(force=force)
+                applied, force = (now, False) if settled else (None, force)
+                if not settled:
+                    await self._sleep(RETRY)
+            before = now
+            await self._sleep(INTERVAL)
+
+    async def _sleep(self, seconds: float) -> None:
+        try:
+            async with asyncio.timeout(seconds):
+                await self._reload.wait()
+        except TimeoutError:
+            pass
+
+    async def _sync(self, *, force: bool) -> bool:
+        """Read the directory and apply it. Returns false if that must be repeated."""
+        try:
+            content = await self._files.run(self._read)
+        except InvalidConfig as error:
+            self._report(SourceState.REFUSED, problems=map(str, error.problems))
+            return True
+        except Exception as error:
+            # A file must never stop the server. This is a bug: `_read` should have rejected the file.
+            log.exception("cannot read the job directory", extra={"directory": self.report.directory})
+            self._report(SourceState.REFUSED, problems=[f"the directory can't be read: {error!r}"])
+            return True
+        merged = content.merged
+        self._included = merged.included
+        try:
+            problems = None
+            # If this server's content is the current one, its new content is newer, even if its files are older.
+            latest = force or self._sources.holds(self.report.directory, self.report.digest)
+            if await self._sources.claim(
+                self.report.directory, merged.digest, merged.newest, by=self._node, force=latest
+            ):
+                problems = await self._apply(content, wait_for_missing=not force)
+        except StoreError as error:
+            self._report(SourceState.PENDING, content, problems=[f"cannot write to the store: {error}"])
+            return False
+        if problems is None or not self._sources.holds(self.report.directory, merged.digest):
+            source = self._mirror.table(SOURCES).get(self.report.directory)
+            who = "another server" if source is None else source.value.by
+            newer = f"{who} has newer files in {self._path}: update these files, or send HUP to use them"
+            self._report(SourceState.OUTDATED, content, problems=[newer])
+            return True
+        self._report(SourceState.APPLIED, content, problems=problems)
+        return not self._incomplete
+
+    async def _apply(self, content: Content, *, wait_for_missing: bool) -> list[str]:
+        """Write what differs. Removes missing jobs at once, or with `wait_for_missing` when the same content is applied
+        again. Returns the problems. Raises StoreError."""
+        source, digest, groups = self.report.directory, content.merged.digest, content.config.groups
+        writer = JobWriter(
+            self._catalog,
+            source,
+            by=f"directory {self._path} on {self._node}",
+            delete=self._delete,
+            is_current=lambda: self._sources.holds(source, digest),
+        )
+        problems = await writer.define(content.jobs, groups)
+        missing = writer.missing(content.jobs, groups)
+        if any(missing) and wait_for_missing and self._incomplete != digest:
+            self._incomplete = digest
+            return problems
+        self._incomplete = ""
+        return [*problems, *await writer.remove(*missing), *writer.orphans(content.jobs)]
+
+    def _read(self) -> Content:
+        """Read and check everything. Runs in a thread, because it can take seconds. Raises InvalidConfig."""
+        return load(
+            self._path,
+            source=self.report.directory,
+            now=self._now(),
+            stored=[job.value for job in self._mirror.jobs.copy().values()],
+            calendars=frozenset(
+                name for name, record in self._mirror.calendars.copy().items() if record.value.calendar is not None
+            ),
+            channels=self._mirror.table(CHANNELS).copy(),
+        )
+
+    def _report(self, state: SourceState, content: Content | None = None, *, problems: Iterable[str]) -> None:
+        old = self.report
+        warnings = () if content is None else tuple(str(warning) for warning in content.warnings)
+        self.report = SourceReport(
+            directory=old.directory,
+            state=state,
+            at=self._now(),
+            digest=old.digest if content is None else content.merged.digest,
+            files=old.files if content is None else content.merged.files,
+            jobs=old.jobs if content is None else tuple(sorted(content.jobs)),
+            problems=tuple(problems),
+            warnings=old.warnings if content is None else warnings,
+        )
+        new = self.report
+        extra = {"directory": new.directory, "state": new.state.value}
+        for warning in new.warnings if new.warnings != old.warnings else ():
+            log.warning("job directory: %s", warning, extra=extra)
+        for problem in new.problems:
+            log.error("job directory: %s", problem, extra=extra)
+        if state is SourceState.REFUSED:
+            log.error("invalid job directory: its jobs stay as they are", extra=extra)
+        elif state is SourceState.APPLIED:
+            log.info("job directory applied: %d jobs", len(new.jobs), extra=extra)

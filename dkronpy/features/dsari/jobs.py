@@ -1,0 +1,199 @@
+"""Converts dsari's jobs into jobs of the cluster."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Container, Iterable, Mapping
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from dkronpy.api.jobs.validation import checked_job, merge, warnings_of
+from dkronpy.core.model.job import Concurrency, Hash, Job
+from dkronpy.core.model.names import RECEIVERS, Names, is_made_from, name_for, told
+from dkronpy.core.planner.placement.targeting import JOB_GROUP
+from dkronpy.core.schedule.hashing import earlier_weekday
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.features.alerts.model.untagged import ANY_SERVER
+from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse
+from dkronpy.features.dsari.config_files import Merged, read
+from dkronpy.features.dsari.rules import Translation, translated
+from dkronpy.features.dsari.values import InvalidConfig, Problem
+
+# ---- Their names.
+
+
+def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, str]:
+    """Return the name of each job here. Names that would become the same one are numbered.
+
+    `stored` are the jobs that earlier versions of the configuration have defined. They keep their names, whatever is
+    added or removed, because their history belongs to the name. Nobody else gets the name of a job that was removed."""
+    former: dict[str, str] = {}
+    removed: list[str] = []
+    for job in stored:
+        original = job.hash_id or job.name
+        if is_made_from(job.name, name_for(original)):  # otherwise hash_id was set for other reasons
+            former[original] = job.name
+            removed += [job.name] if job.removed_from else []
+    chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
+    names = Names(taken=[*chosen.values(), *removed])
+    new = [job.name for job in config.jobs if job.name not in chosen]
+    for original in sorted(new, key=lambda name: name_for(name) != name):  # names that are valid here stay as they are
+        chosen[original] = names.new(original)
+    return chosen
+
+
+# ---- Their definitions.
+
+_KEYS: Final = {
+    "schedule": "schedule",
+    "timezone": "schedule_timezone",
+    "concurrency_groups": "concurrency_groups",
+    "executor_config.command": "command",
+    "executor_config.env": "environment",
+}
+"""Where dsari's jobs have the fields of ours."""
+_TIMING: Final = ("schedule", "timezone", "hash", "hash_id")
+"""With one of these fields under `dkron`, a job has times of its own."""
+
+
+class Document(NamedTuple):
+    """A job as users write it. `original` is its name in dsari, `place` the file that defines it. An imported job that
+    exists already keeps its own value of the fields `only_new`."""
+
+    name: str
+    original: str
+    place: str
+    value: dict[str, Any]
+    only_new: tuple[str, ...]
+    translation: Translation
+
+
+class Content(NamedTuple):
+    """The checked content of a job directory. `jobs` are ready to be stored."""
+
+    merged: Merged
+    config: DsariConfig
+    documents: list[Document]
+    jobs: dict[str, Job]
+    warnings: tuple[Problem, ...]
+
+
+def load(
+    directory: Path,
+    *,
+    source: str,
+    now: int,
+    stored: Iterable[Job] = (),
+    calendars: Container[str] | None = None,
+    channels: Container[str] | None = None,
+) -> Content:
+    """Read and check a job directory. Its jobs belong to `source`. `stored` are the cluster's jobs. Raises
+    InvalidConfig with all problems."""
+    merged = read(directory)
+    config = parse(merged)
+    known = {job.name: job for job in stored}
+    converted = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
+    jobs: dict[str, Job] = {}
+    problems: list[Problem] = []
+    warnings = [*config.warnings]
+    for document in converted:
+        try:
+            job = checked_job(
+                document.value, now=now, old=known.get(document.name), calendars=calendars, channels=channels
+            )
+        except SpecError as error:
+            problems += [Problem(_place(document, field), text) for field, text in error.errors]
+        else:
+            jobs[job.name] = msgspec.structs.replace(job, source=source)
+            warnings += [Problem(_place(document, field), text) for field, text in warnings_of(job)]
+            warnings += [Problem(_place(document, "schedule"), text) for text in document.translation.differences]
+            if job.hash is Hash.DSARI and (text := earlier_weekday(job.schedule, job.hash_id or job.name)):
+                warnings.append(Problem(_place(document, "schedule"), text))
+    if problems:
+        raise InvalidConfig(problems)
+    return Content(merged, config, converted, jobs, tuple(warnings))
+
+
+def documents(
+    config: DsariConfig, stored: Iterable[Job] = (), running: Mapping[str, Job] | None = None
+) -> list[Document]:
+    """Convert all jobs. Those in `stored`, from earlier versions of the configuration, keep their names. Those that are
+    `running`, by name, keep their times while their schedule stays the same."""
+    names = unique_names(config, stored)
+    converted: list[Document] = []
+    for job in config.jobs:
+        explicit = config.extra.keys() | job.extra.keys()
+        only_new = tuple(field for field in RECEIVERS if field not in explicit)
+        name = names[job.name]
+        own_times = not explicit.isdisjoint(_TIMING)
+        schedule = Translation(job.schedule) if own_times else _schedule(job, (running or {}).get(name))
+        value = _document(name, schedule.schedule, job, config)
+        converted.append(Document(name, job.name, job.place, value, only_new, schedule))
+    return converted
+
+
+def _schedule(job: DsariJob, old: Job | None) -> Translation:
+    """Return the job's schedule here. Releases up to 0.2.0 stored RRULEs as they were written."""
+    new = translated(job.schedule, job.timezone, job.name)
+    if old is None or new.schedule == job.schedule or (old.schedule, old.timezone) != (job.schedule, job.timezone):
+        return new
+    fix = f"to move it to dsari's, add dkron: {{schedule: {json.dumps(new.schedule)}}}"
+    return Translation(job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",))
+
+
+def _place(document: Document, field: str) -> str:
+    """Return where a job's field is in the directory."""
+    job = f"{document.place}: jobs.{document.original}"
+    for ours, theirs in _KEYS.items():
+        if field == ours or field.startswith(f"{ours}."):
+            return f"{job}.{theirs}{field[len(ours) :]}"
+    return f"{job}.dkron.{field}" if field else job
+
+
+def _document(name: str, schedule: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
+    value: dict[str, Any] = {
+        "schedule": schedule or "@manually",
+        "timezone": job.timezone,
+        "hash": Hash.DSARI.value,
+        # By default on any one server, because dsari runs a job on one machine.
+        "tags": {} if "tags" in config.extra or "tags" in job.extra else ANY_SERVER,
+        "concurrency": Concurrency.ALLOW if job.concurrent else Concurrency.QUEUE_NEWEST,
+        "concurrency_groups": list(job.groups),
+        "metadata": _metadata(job),
+        "executor": "shell",
+        "executor_config": _executor_config(job, config),
+    }
+    if job.concurrent:
+        value["queue_limit"] = 1
+    if (mailto := {**config.environment, **job.environment}.get("MAILTO")) is not None:
+        value |= told(mailto)
+    if name != job.name:
+        value |= {"displayname": job.name, "hash_id": job.name}
+    for extra in (config.extra, job.extra):
+        value = merge(value, {key: part for key, part in extra.items() if key != "name"})
+    return {"name": name, **value}
+
+
+def _metadata(job: DsariJob) -> dict[str, str]:
+    group = {JOB_GROUP: job.job_group} if job.job_group else {}
+    return group if job.reported else {**group, "render_reports": "false"}
+
+
+def _executor_config(job: DsariJob, config: DsariConfig) -> Mapping[str, str]:
+    switches = {
+        "clean_env": True,
+        "run_dir": True,
+        "output_file": True,
+        "append_run": job.append_run,
+        "jenkins_env": job.jenkins,
+        "kill_on_shutdown": config.kill_runs,
+    }
+    options = {"command": job.command, "kill_grace": format_duration(int(job.grace * SECOND))}
+    if job.max_execution:
+        options["timeout"] = format_duration(int(job.max_execution * SECOND))
+    if env := {**config.environment, **job.environment}:
+        options["env"] = json.dumps(env, ensure_ascii=False)
+    return options | {key: "true" for key, on in switches.items() if on}

@@ -1,0 +1,31 @@
+"""Gauges of the job directory."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from dkronpy.cluster.metrics.gauges import labelled
+from dkronpy.features.dsari.model import SourceReport, SourceState
+
+
+class JobDirectoryGauges(Collector):
+    """The state of the server's job directory."""
+
+    def __init__(self, report: Callable[[], SourceReport]) -> None:
+        self._report = report
+
+    def collect(self) -> Iterable[Metric]:
+        report = self._report()
+        yield GaugeMetricFamily("dkron_source_jobs", "Jobs that the job directory defines.", value=len(report.jobs))
+        yield GaugeMetricFamily("dkron_source_problems", "Problems in the job directory.", value=len(report.problems))
+        yield GaugeMetricFamily(
+            "dkron_source_looked_at_timestamp_seconds",
+            "When the job directory was last read, since 1970.",
+            value=report.at / 1e9,
+        )
+        states = {name.value: float(name is report.state) for name in SourceState}
+        yield labelled("dkron_source_state", "1 for the job directory's current state.", "state", states)

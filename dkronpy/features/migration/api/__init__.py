@@ -1,0 +1,1 @@
+"""The routes of moves, comparisons and pasted crontabs."""

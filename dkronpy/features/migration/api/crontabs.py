@@ -1,0 +1,120 @@
+"""POST /v1/crontab/preview: the jobs that the lines of a crontab would become."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Sequence, Set
+from typing import Any, Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import json_object
+from dkronpy.api.base.responses import FieldError, answer, invalid
+from dkronpy.api.jobs.schedules import FireShape, description, next_fires
+from dkronpy.api.jobs.validation import checked_job, warnings_of
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.unknown_fields import unknown_fields
+from dkronpy.core.planner.timing.fires import compiled
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.zones import zone
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
+
+_SHOWN_FIRES: Final = 3
+_AT_ONCE: Final = 10
+"""How many lines are checked before other tasks get a turn."""
+
+
+class CrontabLineShape(msgspec.Struct, frozen=True):
+    """A line of a crontab that is neither a comment nor a variable."""
+
+    number: int
+    """Counted from 1."""
+    text: str
+    job: dict[str, Any] | None
+    """The definition to create. null if the line can't be read."""
+    description: str
+    """Its schedule in plain English. Empty if the job is not valid."""
+    fires: list[FireShape]
+    """Its next three fires."""
+    existing: str | None
+    """The job that an earlier import has made of this command. Creating another one would run it twice."""
+    notes: list[str]
+    """What works differently here than in cron, and likely mistakes."""
+    errors: list[FieldError]
+    """Why the caller can't create the job like this."""
+
+
+class CrontabPreviewShape(msgspec.Struct, frozen=True):
+    """What a crontab would become."""
+
+    system: bool
+    """Whether its lines were read as naming users, like those of /etc/crontab."""
+    cron: str
+    """The kind of cron whose rules were used: `vixie` (Debian's cron, cronie) or `busybox`."""
+    cron_question: str | None
+    """Set if neither the request nor the text names the kind of cron, and a line depends on it. Ask the user, and
+    repeat the request with `cron`."""
+    lines: list[CrontabLineShape]
+
+
+class CrontabRoutes:
+    def __init__(self, context: Context, read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]) -> None:
+        self._context = context
+        self._services = context.services
+        self._read_crontab = read_crontab
+        """Converts a crontab, given the existing jobs. Raises SpecError."""
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/crontab/preview", self.preview)]
+
+    @needs(Need.EDIT)
+    async def preview(self, request: web.Request) -> web.Response:
+        body = await json_object(request)
+        if unknown := unknown_fields(PastedCrontab, body):
+            raise SpecError(unknown)
+        pasted = validated(PastedCrontab, body)
+        try:
+            zone(pasted.timezone or "UTC")
+        except ScheduleError as error:
+            raise invalid(("timezone", str(error))) from None
+        visibility = self._context.visibility(request)
+        stored = [job.value for job in visibility.jobs.values()]
+        system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
+        uses = Counter(line.job.get("name") for line in lines)
+        secrets = self._context.usable_secrets(request)
+        shapes = [
+            self._shape(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
+            async for line in unhurried(lines, _AT_ONCE)
+        ]
+        return answer(request, CrontabPreviewShape(system, cron.value, question or None, shapes))
+
+    def _shape(self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool) -> CrontabLineShape:
+        """`secrets` are those that the caller may use. `shared` is whether another line has the same name."""
+        shape = CrontabLineShape(
+            line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, []
+        )
+        if line.problem:
+            return msgspec.structs.replace(shape, errors=[FieldError("", line.problem)])
+        now = self._services.now()
+        try:
+            job = checked_job(line.job, now=now, secrets=secrets)
+        except SpecError as error:
+            return msgspec.structs.replace(shape, errors=[FieldError(*each) for each in error.errors])
+        errors = [*self._context.surroundings_of(visibility).refusals(None, job)]
+        if shared or job.name in visibility.jobs:
+            errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
+        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in warnings_of(job)]
+        return msgspec.structs.replace(
+            shape,
+            description=description(job),
+            fires=next_fires(self._context.exclusions, job, compiled(job), now, _SHOWN_FIRES),
+            notes=[*line.notes, *self._context.provisions.lacks(job), *mistakes],
+            errors=[FieldError(*each) for each in errors],
+        )

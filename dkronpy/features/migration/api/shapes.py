@@ -1,0 +1,199 @@
+"""The answers about comparisons."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+
+from dkronpy.api.base.shapes import Timestamp, one_of, seconds_or_null, time_or_null
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.times import rfc3339
+from dkronpy.features.migration.api.moves import MoveShape, Side, move_shape, side_of
+from dkronpy.features.migration.compare.assessing import Assessment, ComparisonStatus, tally_of
+from dkronpy.features.migration.compare.words import sentence
+from dkronpy.features.migration.model.comparison import (
+    ComparisonRecord,
+    Lane,
+    Mismatch,
+    MismatchCause,
+    MismatchKind,
+    Tally,
+)
+from dkronpy.features.migration.model.move import Move, OldScheduler
+
+
+class CounterpartShape(msgspec.Struct, frozen=True):
+    """A job as its old scheduler has it."""
+
+    scheduler: Annotated[str, one_of(*OldScheduler)]
+    name: str
+    """Its name there. For cron, the command."""
+    place: str
+    """The crontab's path, the CronJob's namespace, Dkron's URL, or dsari's configuration directory."""
+    user: str
+    schedule: str
+    nodes: list[str]
+    """The nodes on whose machines the old scheduler runs. Empty: those with the job's tags."""
+
+
+class ComparisonCountsShape(msgspec.Struct, frozen=True):
+    """Counts of fires since the comparison began. If each machine has a scheduler, a fire counts for each."""
+
+    both: int
+    """On both sides, in time."""
+    only_there: int
+    only_here: int
+    earlier: int
+    """Earlier there than here."""
+    later: int
+    once: int
+    """After a switch: run by exactly one side."""
+    twice: int
+    """After a switch: run by both sides."""
+    missed: int
+    """After a switch: run by neither side."""
+    results: int
+    """Runs whose exit code or output was compared."""
+    exit_code: int
+    """Those of them with another exit code."""
+    output: int
+    """Those of them with another output."""
+
+
+class MismatchShape(msgspec.Struct, frozen=True):
+    """A difference between the two sides."""
+
+    at: Timestamp
+    """The time of the fire here, or of a run that only the old scheduler had."""
+    kind: Annotated[str, one_of(*MismatchKind)]
+    """`earlier` and `later` say when the old scheduler ran it."""
+    cause: Annotated[str, one_of(*MismatchCause)]
+    """The likely cause."""
+    node: str
+    """The machine, if each has a scheduler of its own."""
+    offset_seconds: float | None
+    """How much later the old scheduler runs it; negative if earlier."""
+    message: str
+    """What differs, why, and what to do."""
+
+
+class ComparisonShape(msgspec.Struct, frozen=True):
+    """Where the comparison of a job with its old scheduler stands."""
+
+    job: str
+    status: Annotated[str, one_of(*ComparisonStatus)]
+    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
+    records can't be read."""
+    summary: str
+    """The status in a sentence."""
+    difference: MismatchShape | None
+    """The difference that the summary is about."""
+    notes: list[str]
+    """What is worth knowing, but is no difference."""
+    counts: ComparisonCountsShape
+    agreed_seconds: float
+    """For how much of the time since the last difference, or the last edit of its timing, both sides have records."""
+    since: Timestamp | None
+    """When the comparison began."""
+    watched_until: Timestamp | None
+    """Where the compared records end. While nothing happens, this is up to 15 minutes behind."""
+    side: Side
+    """Who runs the job. `there`: it is a shadow."""
+    follows: list[str]
+    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    counterpart: CounterpartShape | None
+    move: MoveShape | None
+    """Its switches; null without a counterpart."""
+
+
+class ComparedMachineShape(msgspec.Struct, frozen=True):
+    """The comparison with one old scheduler."""
+
+    node: str
+    """Empty for a scheduler of many machines."""
+    counts: ComparisonCountsShape
+    watched_until: Timestamp | None
+    timezone: str
+    """The old scheduler's time zone, if it is known."""
+    absent: bool
+    """Whether this scheduler doesn't have the job."""
+    from_file: bool
+    problem: str
+    """Why its records can't be read."""
+    least_delay_seconds: float | None
+    """How long after their fires here the old runs that agree have started."""
+    most_delay_seconds: float | None
+
+
+class ComparedOutputsShape(msgspec.Struct, frozen=True):
+    """The ends of two outputs that are not the same."""
+
+    at: Timestamp
+    there: str
+    here: str
+
+
+class ComparisonDetailsShape(ComparisonShape, frozen=True):
+    """A comparison with its machines and differences."""
+
+    machines: list[ComparedMachineShape]
+    differences: list[MismatchShape]
+    """The newest ones, newest first."""
+    outputs: ComparedOutputsShape | None
+    """The newest that were not the same; null if your roles don't show output."""
+
+
+def comparison_shape(job: Job, move: Move | None, assessment: Assessment) -> ComparisonShape:
+    return ComparisonShape(
+        job=job.name,
+        status=assessment.status,
+        summary=assessment.summary,
+        difference=None if assessment.mismatch is None else _mismatch(assessment.mismatch),
+        notes=list(assessment.notes),
+        counts=_counts(assessment.tally),
+        agreed_seconds=round(assessment.agreed / 1e9, 3),
+        since=None if move is None else rfc3339(move.since),
+        watched_until=time_or_null(max((lane.until for lane in assessment.lanes.values() if lane.start), default=0)),
+        side=side_of(job, move),
+        follows=list(job.parents),
+        counterpart=None if move is None else msgspec.convert(move.counterpart, CounterpartShape, from_attributes=True),
+        move=None if move is None else move_shape(job, move),
+    )
+
+
+def details_shape(
+    job: Job, move: Move | None, assessment: Assessment, record: ComparisonRecord | None, *, output: bool
+) -> ComparisonDetailsShape:
+    """With `output`, the caller may see the job's output."""
+    pair, cut = record.outputs if record is not None and output else None, 0 if move is None else move.cut
+    return ComparisonDetailsShape(
+        *msgspec.structs.astuple(comparison_shape(job, move, assessment)),
+        machines=[_machine(node, lane, cut) for node, lane in sorted(assessment.lanes.items())],
+        differences=[_mismatch(mismatch) for mismatch in reversed(assessment.mismatches)],
+        outputs=None if pair is None else ComparedOutputsShape(rfc3339(pair.fire), pair.there, pair.here),
+    )
+
+
+def _counts(tally: Tally) -> ComparisonCountsShape:
+    return ComparisonCountsShape(**msgspec.structs.asdict(tally))
+
+
+def _mismatch(mismatch: Mismatch) -> MismatchShape:
+    offset = seconds_or_null(mismatch.offset or None)
+    return MismatchShape(rfc3339(mismatch.at), mismatch.kind, mismatch.cause, mismatch.node, offset, sentence(mismatch))
+
+
+def _machine(node: str, lane: Lane, cut: int) -> ComparedMachineShape:
+    least, most = lane.delays or (None, None)
+    return ComparedMachineShape(
+        node=node,
+        counts=_counts(tally_of([lane], cut)),
+        watched_until=time_or_null(lane.start and lane.until),
+        timezone=lane.timezone,
+        absent=lane.absent,
+        from_file=lane.copied,
+        problem=lane.problem,
+        least_delay_seconds=seconds_or_null(least),
+        most_delay_seconds=seconds_or_null(most),
+    )

@@ -1,0 +1,175 @@
+"""Imported jobs and their commands."""
+
+from __future__ import annotations
+
+import base64
+import functools
+import json
+import re
+import shlex
+import unicodedata
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from dkronpy.core.model.names import spelled
+from dkronpy.core.options.executors import parse
+from dkronpy.core.options.options import ConfigError
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.fields import check_env_name
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.model.move import Counterpart
+
+# ---- A job from another program, in the form that this server accepts.
+
+PLACE: Final = ("imported_from", "imported_command", "imported_name", "imported_cron")
+"""Keys of a job's metadata with its place in the source, the command or name that it had there, and its kind of
+cron."""
+
+ANY_AGE: Final = "3650d"
+"""The window of `catchup` for programs that run the newest missed fire, however old it is."""
+
+SourceFires = Callable[[int, int], list[int]]
+"""(after, count) → the next fires after `after` (ns), by the source's rules."""
+
+
+@dataclass(frozen=True)
+class Mapped:
+    """`document` is the job as users write it, with its counters. If the job can't be imported, `problem` says why and
+    the document is empty."""
+
+    name: str
+    document: Json
+    origin: str
+    """The program that it comes from, such as `Dkron`."""
+    place: str = ""
+    """Its place in the source: `/etc/crontab, line 7`."""
+    schedule: str = ""
+    """The schedule as written in the source."""
+    executions: tuple[Json, ...] = ()
+    changes: tuple[ImportChange, ...] = ()
+    problem: str = ""
+    source_fires: SourceFires | None = None
+    """None if the source's fires can't be computed: they are random, or follow another event."""
+    only_new: tuple[str, ...] = ()
+    """Fields of the document that an existing job keeps, because the source only suggests them."""
+    wish: str = ""
+    """The name without its prefix and number, if the source has no names. The next import then recognises the job by
+    what it runs."""
+    chosen: bool = False
+    """Whether a person has chosen the `wish`."""
+    command: str = ""
+    """The command of a crontab's line, also if it has a problem."""
+    runs: int = 0
+    """How many further executions are imported one by one, once the job exists."""
+    former_config: Json | None = None
+    """The `executor_config` that an earlier release wrote for the same source. An existing job keeps it."""
+    counterpart: Counterpart | None = None
+    """Where the job goes on running while it is a shadow here; None if that can't be watched."""
+
+
+@dataclass
+class JobDraft:
+    """Collects the fields of a `Mapped` job step by step."""
+
+    name: str
+    origin: str
+    place: str
+    schedule: str = ""
+    document: Json = field(default_factory=dict[str, object])
+    changes: list[ImportChange] = field(default_factory=list[ImportChange])
+    source_fires: SourceFires | None = None
+    problem: str = ""
+    only_new: tuple[str, ...] = ()
+    wish: str = ""
+    chosen: bool = False
+    command: str = ""
+    former_config: Json | None = None
+    counterpart: Counterpart | None = None
+
+    def note(self, kind: ChangeKind, text: str) -> None:
+        """Add a change."""
+        self.changes.append(ImportChange(kind, text))
+
+    def done(self) -> Mapped:
+        fields: dict[str, Any] = {**vars(self), "document": {}, "changes": ()}
+        if not self.problem:
+            fields |= {"document": {"name": self.name, **self.document}, "changes": tuple(self.changes)}
+        return Mapped(**fields)
+
+
+def targeted(job: Mapped, tags: Mapping[str, str]) -> Mapped:
+    """Return the job with the tags of its target nodes. Without tags, note that it runs on every node."""
+    if job.problem:
+        return job
+    if tags:
+        return replace(job, document={**job.document, "tags": dict(tags)})
+    text = "it ran on one machine, but without tags it runs on every node here: use --tag to choose nodes"
+    return replace(job, changes=(*job.changes, ImportChange(ChangeKind.TARGET, text)))
+
+
+def renamed(job: Mapped, name: str) -> Mapped:
+    """Return the job with another name."""
+    if job.name == name:
+        return job
+    return replace(job, name=name, document={**job.document, "name": name} if job.document else {})
+
+
+# ---- Turns commands of crontabs, units and containers into configurations of the `shell` executor.
+
+_OTHER: Final = re.compile(r"[^\w-]+")
+
+BUILTIN: Final = re.compile(
+    r"\.|alias|bg|break|builtin|case|cd|command|continue|declare|echo|enable|eval|exec|exit|export|false|fg|for|function"
+    r"|getopts|hash|if|jobs|kill|let|local|popd|printf|pushd|pwd|read|readonly|return|select|set|shift|shopt|source"
+    r"|test|time|times|trap|true|type|typeset|ulimit|umask|unalias|unset|until|wait|while"
+)
+"""Commands that a shell runs itself, or differently from the program of that name."""
+
+
+def shell_line(command: str, env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
+    """Return the configuration for a command line of /bin/sh that follows the lines `before`."""
+    return _config({"command": "\n".join([*before, command]), "shell": "true"}, env)
+
+
+def argument_list(arguments: Iterable[str], env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
+    """Return the configuration for a command without a shell, unless the lines `before` need one."""
+    command = shlex.join(arguments)
+    if lines := [*before]:
+        return _config({"command": "\n".join([*lines, f"exec {command}"]), "shell": "true"}, env)
+    return _config({"command": command}, env)
+
+
+def payload(text: str) -> str:
+    """Return the `payload` that passes a text to standard input."""
+    return base64.b64encode(text.encode()).decode()
+
+
+def program_name(command: str) -> str:
+    """Return a job name for a command: its first program, without path and extension."""
+    for word in command.split():
+        if "=" not in word and word.strip("\"'([{;&|!"):
+            program = word.strip("\"'()[]{};&|!").rpartition("/")[2].partition(".")[0]
+            if name := spelled(_OTHER.sub("-", unicodedata.normalize("NFKC", program))).strip("-"):
+                return name
+    return "job"
+
+
+def _config(config: Json, env: Mapping[str, str]) -> Json:
+    return {**config, "env": _env(tuple(env.items()))} if env else config
+
+
+@functools.lru_cache(maxsize=256)
+def _env(variables: tuple[tuple[str, str], ...]) -> str:
+    """Return variables as NAME=value,… if that is read back correctly, otherwise as a JSON object. Cached, because the
+    jobs of a source often have the same variables. Raises ValueError for an invalid name."""
+    env = dict(variables)
+    for name in env:
+        check_env_name(name)
+    text = ",".join(f"{name}={value}" for name, value in variables)
+    try:
+        config = parse("shell", {"command": "true", "env": text})
+    except ConfigError:
+        return json.dumps(env, ensure_ascii=False)
+    return text if isinstance(config, ShellConfig) and config.env == env else json.dumps(env, ensure_ascii=False)

@@ -1,0 +1,340 @@
+"""Plans an import by comparing each job with the server's, then carries it out."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Final
+from zoneinfo import ZoneInfo
+
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.client import Client, Job, Refused
+from dkronpy.core.model import job as model
+from dkronpy.core.model.dependency import LoopError, ancestors
+from dkronpy.core.model.outage import OWNER
+from dkronpy.core.model.references import MAIL_SERVER, Reference, references
+from dkronpy.core.model.requests import Counters, parse_counters, parse_execution
+from dkronpy.core.options.executors import EXTERNAL
+from dkronpy.core.options.hidden_options import shown_options
+from dkronpy.core.planner.counters import restored
+from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.executors.found import installed
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.mapped import PLACE, Mapped
+from dkronpy.features.migration.importer.outlook import COUNT, Fire, FiresHere, with_executors
+from dkronpy.storage.catalog.provisions import Provisions
+
+_COUNTERS: Final = frozenset(Counters.__struct_fields__)
+_DEFAULTS: Final = model.Job(name="").document()
+JOBS_AT_ONCE: Final = 500
+RUNS_AT_ONCE: Final = 500
+BYTES_AT_ONCE: Final = 4 << 20
+"""The maximum size of the executions in one request, as JSON."""
+
+
+class Action(StrEnum):
+    """How the import handles a job."""
+
+    CREATED = "created"
+    CHANGED = "changed"
+    """It exists and differs, and is replaced as requested."""
+    UNCHANGED = "unchanged"
+    """It exists already. Its executions are still added."""
+    KEPT = "kept"
+    """It exists and differs, and stays as it is."""
+    REFUSED = "refused"
+    """It can't be imported; `Plan.problem` says why."""
+    GONE = "gone"
+    """An earlier import created it, and the source no longer has it. It stays."""
+
+    @property
+    def done(self) -> bool:
+        """Whether nothing is left to do for the job."""
+        return self not in (Action.KEPT, Action.REFUSED)
+
+
+@dataclass(frozen=True, slots=True)
+class Fires:
+    """The next fires by the source's rules, and by the server's."""
+
+    source: Sequence[Fire]
+    here: Sequence[Fire]
+
+
+@dataclass(slots=True)
+class Plan:
+    """The plan for one job, and the report on it."""
+
+    job: Mapped
+    action: Action
+    problem: str = ""
+    executions: list[Json] = field(default_factory=list[Json])
+    left_out: list[str] = field(default_factory=list[str])
+    """Executions that can't be imported, and why."""
+    fires: Fires | None = None
+    differs: list[str] = field(default_factory=list[str])
+    """The fields in which an existing job differs."""
+    behind: bool = False
+    """Whether an existing job has smaller counts or earlier times than the source."""
+    definition: model.Job | None = None
+    """The job as it is written, if it is created or changed."""
+
+    @property
+    def execution_count(self) -> int:
+        """How many executions the import adds."""
+        return len(self.executions) + self.job.runs
+
+    @property
+    def writes(self) -> bool:
+        """Whether the job or its counters have to be written."""
+        return self.action in (Action.CREATED, Action.CHANGED) or (self.action is Action.UNCHANGED and self.behind)
+
+    @property
+    def shadow(self) -> bool:
+        """Whether the job is a shadow here."""
+        return bool(self.job.document.get("shadow"))
+
+    @property
+    def compared(self) -> bool:
+        """Whether the job gets its counterpart."""
+        return self.job.counterpart is not None and self.action in (Action.CREATED, Action.CHANGED, Action.UNCHANGED)
+
+
+def plans(client: Client, found: Iterable[Mapped], stored: Mapping[str, Job], *, replace: bool, now: int) -> list[Plan]:
+    """Return a plan for each job, with its next fires, without writing anything. `stored` are the server's jobs. Jobs
+    to write come first, parents before their dependents."""
+    installed()  # the executors that jobs may have
+    here = FiresHere(client, now)
+    made = [
+        _plan(client, job, stored.get(job.name), here, replace=replace, now=now)
+        for job in with_executors(client, found)
+    ]
+    _note_missing(client, made)
+    return _ordered(made, stored)
+
+
+def carry_out(client: Client, made: Sequence[Plan], progress: Callable[[int, int], None]) -> None:
+    """Write the jobs, their counterparts, then their executions. Calls `progress(executions written, total)`."""
+    new = [_to_write(plan) for plan in made if plan.writes]
+    for start in range(0, len(new), JOBS_AT_ONCE):
+        client.restore(new[start : start + JOBS_AT_ONCE])
+    for plan in made:
+        if plan.compared:
+            _set_counterpart(client, plan)
+    done, total = 0, sum(len(plan.executions) for plan in made)
+    for plan in made:
+        for part in parts(plan.executions):
+            client.add_executions(plan.job.name, part)
+            done += len(part)
+            progress(done, total)
+
+
+def _to_write(plan: Plan) -> Json:
+    """Return the job's document. An existing job keeps the `shadow` that the server has, because it may have been
+    switched since it was read."""
+    if plan.action is Action.CREATED or "shadow" in plan.differs:
+        return plan.job.document
+    return {field: value for field, value in plan.job.document.items() if field != "shadow"}
+
+
+def _set_counterpart(client: Client, plan: Plan) -> None:
+    assert plan.job.counterpart is not None, "the job is compared"
+    try:
+        client.set_counterpart(plan.job.name, plan.job.counterpart.document())
+    except Refused as error:
+        if error.status != 400:
+            raise
+        plan.problem = f"it is a shadow, but can't be compared: {error}"
+
+
+def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, now: int) -> Plan:
+    if job.problem:
+        return Plan(job, Action.REFUSED, job.problem)
+    if stored is not None:
+        job = dataclasses.replace(job, document={**job.document, **_kept(job, stored)})
+    plan = Plan(job, Action.CREATED)
+    new: model.Job | None = None
+    try:
+        if stored is None or not _is_written(job.document, stored):
+            new = checked_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
+        if not _COUNTERS.isdisjoint(job.document):
+            plan.behind = _is_behind(stored, parse_counters(job.document))
+    except SpecError as error:
+        return Plan(job, Action.REFUSED, str(error))
+    if stored is not None:
+        plan.differs = [] if new is None else _differences(model.parse_job(stored).document(), new.document())
+        if new is not None and not plan.differs and shown_options(new, new):
+            plan.differs = _hidden_differences(client, stored, new)
+        plan.action = Action.UNCHANGED if not plan.differs else Action.CHANGED if replace else Action.KEPT
+        if plan.action is Action.KEPT:
+            plan.problem = _difference(job, stored, plan.differs)
+    if plan.action in (Action.CREATED, Action.CHANGED):
+        plan.definition = new
+    if not job.document.get("parent_job") and not job.document.get("depends_on"):
+        plan.fires = _fires(job, new, here, now)
+    for execution in job.executions if plan.action.done else ():
+        try:
+            parse_execution(execution, job.name)
+            plan.executions.append(execution)
+        except SpecError as error:
+            plan.left_out.append(f"{execution['group']}-{execution['attempt']}-{execution['node_name']}: {error}")
+    return plan
+
+
+def _note_missing(client: Client, made: Iterable[Plan]) -> None:
+    """Report what new jobs rely on, but the server does not have."""
+    new = [(plan, plan.definition) for plan in made if plan.definition is not None]
+    provisions = _provisions(client, {reference for _, job in new for reference in references(job)})
+    for plan, job in new:
+        if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.lacks(job)]:
+            plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
+
+
+def _provisions(client: Client, needed: Set[Reference]) -> Provisions:
+    """Ask the server for the kinds of things that are needed. What it doesn't tell this user counts as being there."""
+
+    def existing(kind: str, listing: Callable[[], Iterable[Mapping[str, Any]]]) -> set[str]:
+        names = {reference.name for reference in needed if reference.kind == kind}
+        try:
+            return names and {each["name"] for each in listing()}
+        except Refused:
+            return names
+
+    return Provisions(
+        calendars=existing("calendar", client.calendars),
+        channels=existing("channel", client.channels),
+        secrets=existing("secret", client.secrets),
+        mail=MAIL_SERVER in needed and _mails_owners(client),
+    )
+
+
+def _mails_owners(client: Client) -> bool:
+    try:
+        told = client.preview_recipients({"notify": [OWNER], "owner_email": "owner@example.com"})
+    except Refused:
+        return True
+    return any(each["channel"] == OWNER and not each["fault"] for each in told["recipients"])
+
+
+def _is_behind(stored: Mapping[str, Any] | None, counters: model.JobState) -> bool:
+    """Whether an import would add to the counters of an existing job. One from a directory can't be written."""
+    if stored is None or stored["source"]:
+        return False
+    state = parse_counters(stored)
+    return restored(state, counters) != state
+
+
+def _difference(job: Mapped, stored: Mapping[str, Any], fields: Sequence[str]) -> str:
+    """Say how an existing job differs, and whether it may be another job of the same name."""
+    differs = f"differs in {', '.join(fields)}"
+    there, here = (
+        (document.get("metadata") or {}).get(PLACE[0], "").partition(", ")[0] for document in (job.document, stored)
+    )
+    recorded = stored["executor"] == EXTERNAL  # by `dkron record`, under the name of an import
+    if not there or there == here or recorded:
+        return f"exists here and {differs}: --replace changes it"
+    source = f"was imported from {here}" if here else "was not imported"
+    fix = "--replace overwrites it. To keep both, import this one alone with --prefix"
+    return f"the job with this name here {source} and {differs}: {fix}"
+
+
+def _kept(job: Mapped, stored: Mapping[str, Any]) -> Json:
+    """Return the fields that an existing job keeps."""
+    kept = {name: stored[name] for name in job.only_new if name in stored}
+    if job.former_config is not None and job.former_config == stored["executor_config"]:
+        kept["executor_config"] = job.former_config
+    return kept
+
+
+def _is_written(document: Json, stored: Mapping[str, Any]) -> bool:
+    """Whether the server already shows the job as the import writes it. This saves parsing both."""
+    return not _differences(stored, {name: document.get(name, default) for name, default in _DEFAULTS.items()})
+
+
+def _differences(old: Mapping[str, Any], new: Json) -> list[str]:
+    """Return the fields in which a job differs, except for its place in the source."""
+    changed = [name for name, value in new.items() if (value or None) != (old.get(name) or None)]
+    if "metadata" in changed and _own(old["metadata"]) == _own(new["metadata"]):
+        changed.remove("metadata")
+    return changed
+
+
+def _hidden_differences(client: Client, stored: Mapping[str, Any], new: model.Job) -> list[str]:
+    """Ask the server in which hidden options a job differs."""
+    asked = {**stored, "executor_config": new.executor_config, "processors": new.processors}
+    try:
+        (row,) = client.apply([asked], dry_run=True)
+    except Refused as error:
+        if error.status != 400:
+            raise
+        return [*shown_options(new, new)]  # an import takes more than `apply`, so they may differ
+    return [change["field"] for change in row["changes"]]
+
+
+def _own(metadata: Mapping[str, str] | None) -> Json:
+    return {key: value for key, value in (metadata or {}).items() if key not in PLACE}
+
+
+def _ordered(made: Sequence[Plan], stored: Mapping[str, Job]) -> list[Plan]:
+    """Return the plans with parents before their dependents. Reject jobs whose parents can't be imported."""
+    ordered: list[Plan] = []
+    ready = set(stored)
+    waiting = [plan for plan in made if plan.action.done]
+    others = [plan for plan in made if not plan.action.done]
+    parents = {plan.job.name: _parents(plan.job.document) for plan in waiting}
+    while True:
+        wave = [plan for plan in waiting if ready.issuperset(parents[plan.job.name])]
+        if not wave:
+            break
+        ordered += wave
+        ready.update(plan.job.name for plan in wave)
+        waiting = [plan for plan in waiting if plan.job.name not in ready]
+    left = {plan.job.name: [name for name in parents[plan.job.name] if name not in ready] for plan in waiting}
+    for plan in waiting:
+        plan.action = Action.REFUSED
+        field = "parent_job" if plan.job.document.get("parent_job") else "depends_on"
+        try:
+            ancestors(plan.job.name, lambda name: left.get(name, ()))
+            plan.problem = f"{field}: {left[plan.job.name][0]!r} can't be imported either"
+        except LoopError as error:
+            plan.problem = f"{field}: {error}"
+        plan.executions = []
+    return [*ordered, *waiting, *others]
+
+
+def _parents(document: Json) -> Sequence[str]:
+    return model.parse_job(document).parents if document.get("parent_job") or document.get("depends_on") else ()
+
+
+def _fires(job: Mapped, new: model.Job | None, here: FiresHere, now: int) -> Fires:
+    ours = here.next(job.document, new)
+    theirs = job.source_fires(now, COUNT) if job.source_fires else []
+    if [rfc3339(fire) for fire in theirs] == [fire["time"] for fire in ours]:
+        return Fires(ours, ours)
+    zone = ZoneInfo(job.document.get("timezone") or here.zone)
+    shown = ((fire, datetime.fromtimestamp(fire // SECOND, zone)) for fire in theirs)
+    return Fires([{"time": rfc3339(fire), "local": local.isoformat()} for fire, local in shown], ours)
+
+
+def parts(executions: Iterable[Json]) -> Iterator[list[Json]]:
+    """Yield executions in parts that fit in one request each. None has two pieces of the same output."""
+    part: list[Json] = []
+    size = 0
+    for execution in executions:
+        length = len(json.dumps(execution))
+        full = len(part) == RUNS_AT_ONCE or size + length > BYTES_AT_ONCE or execution.get("output_offset")
+        if part and full:
+            yield part
+            part = []
+            size = 0
+        part.append(execution)
+        size += length
+    if part:
+        yield part

@@ -1,0 +1,1 @@
+"""The records of moves and comparisons, and the rules of a switch."""

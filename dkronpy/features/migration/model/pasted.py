@@ -1,0 +1,64 @@
+"""A crontab that somebody has pasted, and what its lines become."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final, NamedTuple
+
+from pydantic import AfterValidator, Field
+
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import CHOICE, Key, Text, Texts, Value
+from dkronpy.features.migration.model.move import CronKind
+
+MAX_LINES: Final = 1000
+MAX_LINE: Final = 4000
+"""The most characters in a line."""
+
+
+def _checked(text: str) -> str:
+    """Return the text without a byte-order mark, with `\\n` at the end of every line. Raises ValueError."""
+    lines = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").removesuffix("\n").split("\n")
+    if len(lines) > MAX_LINES:
+        raise ValueError(f"has more than {MAX_LINES} lines: paste it in parts, or use dkron import crontab")
+    for number, line in enumerate(lines, 1):
+        if len(line) > MAX_LINE:
+            raise ValueError(f"line {number} has more than {MAX_LINE} characters: put its command into a script")
+    return "".join(f"{line}\n" for line in lines)
+
+
+class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
+    """A crontab's text, and what it doesn't say about its jobs. `system` is whether its lines name users, and `cron`
+    which kind reads it; None leaves that to the text. `names` are those that the user has chosen, by the number of
+    the line."""
+
+    text: Annotated[Value, AfterValidator(_checked)]
+    system: bool | None = None
+    cron: Annotated[CronKind, CHOICE] | None = None
+    user: Text = ""
+    timezone: Text = ""
+    tags: Texts = {}
+    owner: Text = ""
+    prefix: Text = ""
+    names: Annotated[dict[Key, Text], Field(max_length=MAX_LINES)] = {}
+
+
+class PastedLine(NamedTuple):
+    """A line with its job, or with the `problem` that keeps it from becoming one. `existing` is the job that an earlier
+    import has made of its command."""
+
+    number: int
+    text: str
+    job: dict[str, Any]
+    notes: list[str]
+    problem: str
+    existing: str
+
+
+class PastedLines(NamedTuple):
+    """`system` is whether the lines were read as naming users, and `cron` as which kind reads them. If that is a guess
+    and matters, `cron_question` says why."""
+
+    system: bool
+    cron: CronKind
+    cron_question: str
+    lines: list[PastedLine]

@@ -1,0 +1,1 @@
+"""Imports, watches and switches the lines of crontabs."""

@@ -1,0 +1,192 @@
+"""The driver for cron: Debian's, cronie and BusyBox's crond."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.core.schedule import local_zone
+from dkronpy.core.schedule.zones import zone
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
+from dkronpy.features.migration.sources.contract import Driver
+from dkronpy.features.migration.sources.cron.crontabs import MachineCrontabs, PlacedLine, cron_of, line_of
+from dkronpy.features.migration.sources.cron.logs import (
+    NOT_LOGGED,
+    CronLog,
+    CronLogError,
+    copied_logs,
+    machine_log,
+    short_name,
+)
+from dkronpy.features.migration.sources.cron.runs import CronLine, LoggedRuns
+from dkronpy.features.migration.sources.cron.switch import CronSwitch
+from dkronpy.features.migration.sources.cron.writing import CrontabUnreadable
+from dkronpy.runner.system.process import processes
+
+_LAG: Final = 2 * SECOND
+"""How long a line may take to reach the log."""
+_SILENCE: Final = 2 * MINUTE
+"""How long after a fire a log may still have nothing new from cron."""
+
+
+class CronDriver(Driver):
+    """Reads cron's log, and comments lines out. The machine's files are under `root`."""
+
+    def __init__(self, root: Path = Path("/"), clock: Callable[[], int] = time.time_ns) -> None:
+        self._root = root
+        self._clock = clock
+
+    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+        return _Machine(self._root, self._clock(), subjects).observe(subjects)
+
+    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+        timezone = timezone or local_zone()
+        lines = [_as_imported(subject, subject.job.timezone or timezone) for subject in subjects]
+        observations: list[Observation] = []
+        for host, log in copied_logs(data, zone(timezone), self._clock()).items():
+            runs = LoggedRuns(log.events, lines)
+            for subject, line in zip(subjects, lines, strict=True):
+                named = (node for node in subject.counterpart.nodes if short_name(node) == short_name(host))
+                node = next(named, host)
+                own = [replace(logged.run, node=node) for logged in runs.of(line)]
+                observations.append(replace(_observation(subject, log, own), node=node))
+        return observations
+
+    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return self._switch(subjects, active=active).check(subjects)
+
+    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return self._switch(subjects, active=active).switch(subjects)
+
+    def _switch(self, subjects: Sequence[Subject], *, active: bool) -> CronSwitch:
+        machine = _Machine(self._root, self._clock(), subjects)
+        return CronSwitch(machine.crontabs, self._clock, machine.in_flight, active=active)
+
+
+def _as_imported(subject: Subject, timezone: str) -> CronLine:
+    counterpart = subject.counterpart
+    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, cron_of(subject))
+
+
+def _observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
+    since = max(subject.since, log.since)
+    until = max(since, log.until)
+    return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
+
+
+class _Machine:
+    """This machine's cron at the time `now` (ns)."""
+
+    def __init__(self, root: Path, now: int, subjects: Sequence[Subject]) -> None:
+        self._root = root
+        self._now = now
+        self.crontabs = MachineCrontabs(root, subjects)
+
+    # ---- What it has run.
+
+    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+        results: dict[str, Observation] = {}
+        own: dict[str, CronLine] = {}
+        lines: dict[str, CronLine] = {}
+        for subject in subjects:
+            name = subject.job.name
+            try:
+                placed = self._line(subject, subjects)
+            except CrontabUnreadable:  # the log is enough
+                own[name] = lines[name] = _as_imported(subject, self.crontabs.timezone)
+                continue
+            if placed is None:
+                results[name] = Observation(name, subject.since, max(subject.since, self._now), absent=True)
+            elif placed.entry.line.startswith("-") and not placed.entry.taken:
+                results[name] = Observation(name, problem=f"cron doesn't log {placed.place}: remove its first -")
+            else:
+                own[name] = self.crontabs.given_back(name, placed)
+                shared = lines.get(placed.place, own[name]) != own[name]  # equal lines that have moved
+                lines[name if shared else placed.place] = own[name]
+        lines = {placed.place: placed.line for placed in self.crontabs.known()} | lines
+        if wanted := [subject for subject in subjects if subject.job.name in own]:
+            try:
+                log = self._log(min(subject.since for subject in wanted))
+            except CronLogError as error:
+                results |= {name: Observation(name, problem=str(error)) for name in own}
+            else:
+                runs = LoggedRuns(log.events, [*lines.values()])
+                results |= {each.job.name: self._observed(each, own[each.job.name], log, runs) for each in wanted}
+        return [results[subject.job.name] for subject in subjects]
+
+    def _log(self, since: int) -> CronLog:
+        log = machine_log(self._root, zone(self.crontabs.timezone), since, self._now)
+        return log._replace(until=self._now - _LAG)
+
+    def _line(self, subject: Subject, everyone: Sequence[Subject]) -> PlacedLine | None:
+        """Return the job's line, also if its time has changed. Raises CrontabUnreadable."""
+        lines = self.crontabs.home(subject)
+        same = (line for line in lines if line.runs(subject.counterpart) and not line.entry.taken)
+        rescheduled = (line for line in same if not any(line.is_(other.counterpart) for other in everyone))
+        return line_of(subject, lines) or next(rescheduled, None)
+
+    def _observed(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
+        # After cron's newest line, only the next one shows that the log still works.
+        unlogged = line.next_fire(max(log.newest, log.since, subject.since))
+        if unlogged is not None and unlogged <= self._now - _SILENCE:
+            silence = f"{log.name} has no run of cron after {rfc3339(log.newest // SECOND * SECOND)}"
+            return Observation(subject.job.name, problem=f"{silence}: {NOT_LOGGED}")
+        if unlogged is not None:
+            log = log._replace(until=min(log.until, unlogged - 1))
+        own = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.of(line)]
+        return replace(_observation(subject, log, own), timezone=line.timezone)
+
+    # ---- What it is running.
+
+    def in_flight(self, subject: Subject, placed: PlacedLine) -> str:
+        """Say why a job whose runs must not overlap may have one in flight."""
+        if subject.job.may_overlap or not self._commands:
+            return ""
+        if isinstance(self._recent, CronLogError) or placed.entry.line.startswith("-"):
+            return f"cron is running process {min(self._commands)}, and no log says whether it is this job's"
+        runs = LoggedRuns(self._recent.events, [line.line for line in self.crontabs.known()])
+        running = [pid for run, pid in runs.of(placed.line) if self._is_running(run, pid)]
+        return f"cron is still running it as process {running[0]}, and its runs must not overlap" if running else ""
+
+    def _is_running(self, run: OldRun, pid: int) -> bool:
+        return run.finished is None and pid in self._commands
+
+    @cached_property
+    def _recent(self) -> CronLog | CronLogError:
+        try:
+            return self._log(min(self._commands.values()) - MINUTE)
+        except CronLogError as error:
+            return error
+
+    @cached_property
+    def _commands(self) -> dict[int, int]:
+        """When (ns) each command that cron is running has started, by its pid."""
+        alive = [process for process in processes() if process.alive]
+        crons = {process.pid for process in alive if _is_cron(process.pid)}
+        boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        return {
+            process.pid: boot + process.ticks * SECOND // os.sysconf("SC_CLK_TCK")
+            for process in alive
+            if process.parent in crons and process.pid not in crons
+        }
+
+
+def _is_cron(pid: int) -> bool:
+    with suppress(OSError):  # it has ended
+        name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip().lower()
+        if name.startswith("busybox"):
+            return Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[1:2] == [b"crond"]
+        return name in ("cron", "crond")
+    return False
+
+
+DRIVER: Final = CronDriver()

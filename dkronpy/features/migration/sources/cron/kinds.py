@@ -1,0 +1,65 @@
+"""Tells which kind of cron reads a crontab, and whether that matters."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.sources.cron.lines import Entry, command_of, comment_of, entries, words_of
+from dkronpy.features.migration.sources.cron.times import read_times
+
+_PROGRAMS: Final = ("usr/sbin", "sbin", "usr/bin", "bin")
+_ALPINE: Final = re.compile(r"^[^#\n]*\brun-parts\s+/etc/periodic/", re.MULTILINE)
+"""A line of the crontab that Alpine comes with."""
+
+
+def machine_cron(root: Path) -> CronKind | None:
+    """Return the kind of cron on the machine whose files are under `root`; None if it has none."""
+    for name in ("cron", "crond"):
+        for folder in _PROGRAMS:
+            program = root / folder / name
+            if program.is_symlink() and program.readlink().name.startswith("busybox"):
+                return CronKind.BUSYBOX
+            if program.is_file():
+                busybox = root / "bin/busybox"
+                return CronKind.BUSYBOX if busybox.is_file() and program.samefile(busybox) else CronKind.VIXIE
+    return None
+
+
+def text_cron(text: str, *, system: bool) -> CronKind | None:
+    """Return the kind of cron that a crontab's text is for, if it shows. `system`: whether its lines name users."""
+    if system:
+        return CronKind.VIXIE
+    return CronKind.BUSYBOX if _ALPINE.search(text) else None
+
+
+def difference(text: str) -> str:
+    """Return the first line of a user's crontab that may be meant for either kind of cron, with both meanings; empty
+    if there is none."""
+    for entry in entries(text):
+        if meaning := _meanings(entry):
+            return f"line {entry.number}: {meaning}"
+    return ""
+
+
+def _meanings(entry: Entry) -> str:
+    time, *words = words_of(entry.line, 0)
+    command = "".join(words)
+    if command_of(command.removesuffix(comment_of(command)))[1]:
+        return "BusyBox's crond passes % on, but other crons end the command there"
+    if command.endswith("\\"):
+        return "BusyBox's crond joins it with the next line, but other crons don't"
+    times = _times(time, CronKind.BUSYBOX)
+    if times and times != _times(time, CronKind.VIXIE) and not re.search(r"\d/", re.sub(r"-\d+/", "", time)):
+        return f"BusyBox's crond and other crons run {time!r} at different times"
+    return ""
+
+
+def _times(text: str, cron: CronKind) -> object:
+    """Return something that is equal for equal fires; None if this cron can't read the fields."""
+    try:
+        return read_times(text, cron).fires
+    except ValueError:
+        return None

@@ -1,0 +1,68 @@
+"""Turns a pasted crontab into jobs. It comes from another machine, so only its text counts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import asdict
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.names import Names
+from dkronpy.core.values.fields import SpecError
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.model.move import CronKind
+from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
+from dkronpy.features.migration.sources.cron.files import ELSEWHERE, has_users, is_script
+from dkronpy.features.migration.sources.cron.importer import NO_USER, Crontab, read_crontabs
+from dkronpy.features.migration.sources.cron.kinds import difference, text_cron
+from dkronpy.features.migration.sources.cron.lines import entries
+from dkronpy.features.migration.sources.cron.matching import earlier_jobs
+
+
+def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
+    """Return the lines that are neither comments nor variables. Jobs get names that none of the `stored` ones has,
+    unless the user has chosen one. Raises SpecError if the text is no crontab, or if it is unclear who runs it."""
+    if is_script(pasted.text):
+        raise SpecError([("text", "is a script, not a crontab: paste the crontab that runs it")])
+    try:
+        system = pasted.system
+        if system is None:
+            system = pasted.cron is not CronKind.BUSYBOX and has_users(pasted.text, ELSEWHERE)
+    except ValueError as error:
+        raise SpecError([("system", f"{error}: say whether the lines name users")]) from None
+    known = (None if system else pasted.cron) or text_cron(pasted.text, system=system)
+    cron, fix = known or CronKind.VIXIE, "" if known else "say which cron reads the crontab"
+    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, fix=fix)])
+    documents = [_document(job, pasted) for job in jobs]
+    earlier = earlier_jobs(documents, map(asdict, stored))
+    names = Names(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
+    places = [*entries(pasted.text, cron)]
+    # New jobs get the plainest names.
+    for index in sorted(range(len(jobs)), key=lambda index: (index in earlier, not jobs[index].chosen)):
+        if documents[index]:
+            chosen = pasted.names.get(str(places[index].number))
+            documents[index]["name"] = names.new(jobs[index].wish) if chosen is None else chosen
+    lines = [
+        PastedLine(
+            entry.number,
+            entry.line,
+            documents[index],
+            _notes(job),
+            job.problem.removeprefix(f"{job.place}: "),
+            earlier.get(index, ""),
+        )
+        for index, (entry, job) in enumerate(zip(places, jobs, strict=True))
+    ]
+    return PastedLines(system, cron, "" if known else difference(pasted.text), lines)
+
+
+def _document(job: Mapped, pasted: PastedCrontab) -> Json:
+    given = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
+    return {} if job.problem else {**{field: value for field, value in given.items() if value}, **job.document}
+
+
+def _notes(job: Mapped) -> list[str]:
+    """Return what works differently here, except for what the request has fields for."""
+    return [change.text for change in job.changes if change.kind is not ChangeKind.ZONE and change != NO_USER]

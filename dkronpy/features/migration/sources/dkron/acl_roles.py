@@ -1,0 +1,156 @@
+"""Turns an ACL policy of Dkron Pro into roles. A job gets a level only if the policy allows all that it includes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from dkronpy.core.model.auth.roles import BUILT_IN, Level
+from dkronpy.core.model.names import name_for
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.sources.dkron.acl_policies import AclPolicy, includes
+
+_LEVELS: Final = tuple(Level)
+_ALL: Final = "*"
+_NONE: Final = -1
+"""The rank of jobs without a level. Otherwise a rank is a position in `_LEVELS`."""
+
+
+class _Ability(NamedTuple):
+    """Something that a level allows. Each of `ways` allowed it in Dkron: a capability and a path, with {} for the job.
+    If it is `implied`, it is part of what the level's other abilities allow."""
+
+    level: Level
+    text: str
+    ways: tuple[str, ...]
+    implied: bool = False
+
+    def allowed(self, policy: AclPolicy, jobs: str) -> bool:
+        return any(policy.allows(*way.format(jobs).split(" ", 1)) for way in self.ways)
+
+
+_ABILITIES: Final = (
+    _Ability(Level.VIEWER, "see jobs", ("read /v1/jobs/{}", "read /v1/jobs", "list /v1/jobs")),
+    _Ability(Level.VIEWER, "see runs", ("read /v1/jobs/{}/executions",)),
+    _Ability(Level.VIEWER, "see single runs", ("read /v1/jobs/{}/executions/*",), implied=True),
+    _Ability(Level.VIEWER, "see what is running", ("read /v1/busy",), implied=True),
+    _Ability(Level.RUNNER, "run jobs", ("create /v1/jobs/{}/run", "create /v1/jobs/{}")),
+    _Ability(Level.EDITOR, "write jobs", ("update /v1/jobs/{}", "create /v1/jobs")),
+    _Ability(Level.EDITOR, "patch jobs", ("update /v1/jobs",), implied=True),
+    _Ability(Level.EDITOR, "delete jobs", ("delete /v1/jobs/{}",)),
+    _Ability(Level.EDITOR, "toggle jobs", ("create /v1/jobs/{}/toggle",), implied=True),
+    _Ability(Level.ADMIN, "change policies", ("create /v1/acl/policies/*",)),
+    _Ability(Level.ADMIN, "read policies", ("read /v1/acl/policies/*",), implied=True),
+    _Ability(Level.ADMIN, "delete policies", ("delete /v1/acl/policies/*",), implied=True),
+    _Ability(Level.ADMIN, "make tokens", ("create /v1/acl/tokens",)),
+    _Ability(Level.ADMIN, "see tokens", ("read /v1/acl/tokens", "list /v1/acl/tokens"), implied=True),
+    _Ability(Level.ADMIN, "make nodes leave", ("create /v1/leave",)),
+    _Ability(Level.ADMIN, "restore jobs", ("create /v1/restore",)),
+    _Ability(Level.ADMIN, "pause", ("create /v1/pause",)),
+    _Ability(Level.ADMIN, "unpause", ("create /v1/unpause",)),
+)
+_CLUSTER: Final = ("/v1/members", "/v1/leader")
+"""What every role can read, and a policy must therefore allow."""
+_STATUS: Final = ("/v1", "/v1/", "/v1/isleader", "/v1/pause")
+"""What else every role can read."""
+
+
+class PolicyRoles(NamedTuple):
+    """The roles that together stand for a policy, the highest first. Without any, `problem` says why."""
+
+    policy: AclPolicy
+    roles: Sequence[dict[str, Any]] = ()
+    changes: Sequence[ImportChange] = ()
+    problem: str = ""
+
+
+def role_description(policy: AclPolicy) -> str:
+    """Return the description of a policy's roles, by which a later import knows them."""
+    return f"From Dkron's policy {policy.name}"
+
+
+def roles_for(policy: AclPolicy) -> PolicyRoles:
+    """Return the roles that allow as much of a policy as they can without allowing more."""
+    if policy.problem:
+        return PolicyRoles(policy, problem=policy.problem)
+    ranks = {jobs: _rank(policy, jobs) for jobs in _job_patterns(policy)}
+    changes = [ImportChange(ChangeKind.LEFT_OUT, text) for text in (*_unused(policy, ranks), *_lost(policy, ranks))]
+    if max(ranks.values()) == _NONE:
+        problem = "every role allows more than this policy: add read on a job and on its executions"
+        return PolicyRoles(policy, changes=changes, problem=problem)
+    if hidden := [path for path in _CLUSTER if not policy.allows("read", path)]:
+        problem = f"every role shows the members and the leader: add read on {' and '.join(hidden)}"
+        return PolicyRoles(policy, changes=changes, problem=problem)
+    name = name_for(policy.name)
+    if name in BUILT_IN:
+        name = f"acl-{name}"
+    if name != policy.name:
+        why = "is the name of a built-in role" if name_for(policy.name) in BUILT_IN else "is no valid name here"
+        changes.insert(0, ImportChange(ChangeKind.NAME, f"{policy.name!r} {why}, so the role is {name}"))
+    roles: list[dict[str, Any]] = []
+    for rank, level in reversed([*enumerate(_LEVELS)]):
+        reaching = _widest([jobs for jobs in ranks if ranks[jobs] >= rank])
+        if patterns := [jobs for jobs in reaching if ranks[jobs] == rank]:
+            roles.append(_role(name_for(f"{name}-{level}") if roles else name, level, patterns, policy))
+    return PolicyRoles(policy, roles, changes)
+
+
+def _role(name: str, level: Level, patterns: list[str], policy: AclPolicy) -> dict[str, Any]:
+    role: dict[str, Any] = {"name": name, "level": level.value, "description": role_description(policy)}
+    if patterns != [_ALL] or level is Level.EDITOR:  # or else an editor could change calendars and channels, too
+        role["jobs"] = patterns
+    if level is Level.VIEWER:
+        role["output"] = True  # Dkron's executions contain it
+    return role
+
+
+def _job_patterns(policy: AclPolicy) -> list[str]:
+    """Return the patterns that the rules have in place of a job's name."""
+    paths = (pattern.split("/") for rule in policy.rules for pattern in rule.patterns)
+    named = (re.sub(r"\*+", "*", parts[3]) for parts in paths if len(parts) > 3 and includes(parts[2], "jobs"))
+    return sorted({_ALL, *filter(None, named)})
+
+
+def _widest(patterns: Sequence[str]) -> list[str]:
+    """Return the patterns that no other includes."""
+    return [jobs for jobs in patterns if not any(other != jobs and includes(other, jobs) for other in patterns)]
+
+
+def _lacking(policy: AclPolicy, jobs: str) -> _Ability | None:
+    """Return the lowest ability that keeps these jobs from a higher level."""
+    return next((each for each in _ABILITIES if not each.implied and not each.allowed(policy, jobs)), None)
+
+
+def _rank(policy: AclPolicy, jobs: str) -> int:
+    lacking = _lacking(policy, jobs)
+    if lacking is not None:
+        return _LEVELS.index(lacking.level) - 1
+    return _LEVELS.index(Level.ADMIN if jobs == _ALL else Level.EDITOR)
+
+
+def _lost(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
+    """Yield what the policy allows and its roles don't, with the rule that would bring it over."""
+    lost: dict[tuple[str, Level], list[str]] = {}
+    for ability in _ABILITIES:
+        below = [jobs for jobs in ranks if ranks[jobs] < _LEVELS.index(ability.level)]
+        for jobs in _widest([jobs for jobs in below if ability.allowed(policy, jobs)]):
+            lost.setdefault((jobs, ability.level), []).append(ability.text)
+    for (jobs, level), texts in lost.items():
+        if lacking := _lacking(policy, jobs):
+            scope = "" if level is Level.ADMIN else " (all jobs)" if jobs == _ALL else f" ({jobs})"
+            way = lacking.ways[0].format(jobs).replace(" ", " on ", 1)
+            yield f"can't {', '.join(texts)}{scope}: the level {level} can also {lacking.text}, which takes {way}"
+
+
+def _unused(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
+    """Yield the rules that no role takes anything from."""
+    ways = {way.format(jobs) for ability in _ABILITIES for way in ability.ways for jobs in ranks}
+    requests = [way.split(" ", 1) for way in (*ways, *(f"read {path}" for path in (*_CLUSTER, *_STATUS)))]
+    for rule in policy.rules:
+        if "{{" in rule.path:
+            yield f"{rule.path} is left out: roles have no templates, so make one for each value"
+        elif not rule.patterns:
+            yield f"{rule.path} is left out: write it with *, ? and a few choices such as {{a,b}}"
+        elif not any(capability in rule.capabilities and rule.covers(path) for capability, path in requests):
+            yield f"{rule.path} is left out: {', '.join(sorted(rule.capabilities))} on it has no equivalent here"

@@ -1,0 +1,135 @@
+"""The API of a Dkron, or of another dkronpy cluster."""
+
+from __future__ import annotations
+
+from email.utils import parsedate_to_datetime
+from time import time_ns
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.client.values import NotFound, Refused, certificates
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.dump import (
+    SWITCHED,
+    Dialect,
+    DumpError,
+    Json,
+    dialect_of,
+    executions_in,
+    from_documents,
+)
+from dkronpy.features.migration.model.move import OUTPUT_TAIL
+from dkronpy.features.migration.sources.dkron.importer import is_ours
+from dkronpy.features.migration.sources.dkron.readers import WITHOUT_URL, connect, job_path
+from dkronpy.features.migration.sources.dkron.runs import PastRuns, past_runs, time_in
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from dkronpy.core.model.job import Job
+
+_TIMEOUT: Final = 5.0
+"""Seconds to wait for an answer."""
+_MOST: Final = 1000
+"""How many executions of a job are read from dkronpy."""
+
+
+class OldCluster:
+    """Methods raise ClientError, or ValueError for answers that no such cluster gives. Times in ns."""
+
+    def __init__(self, url: str, own: Sequence[Job]) -> None:
+        """`own` are jobs of this cluster, by which it is recognised."""
+        if not url:
+            raise DumpError(f"the job was not imported from a running Dkron, {WITHOUT_URL}")
+        self._transport = connect(url, certificates(), _TIMEOUT)
+        self._own = own
+        self._headers: Mapping[str, str] = {}
+        self.url: Final = self._transport.url
+
+    def close(self) -> None:
+        self._transport.close()
+
+    @property
+    def second(self) -> int:
+        """The whole second in which the cluster gave its last answer, by its own clock."""
+        date = self._headers.get("Date")
+        return (int(parsedate_to_datetime(date).timestamp()) if date else time_ns() // SECOND) * SECOND
+
+    def jobs(self) -> dict[str, Json]:
+        jobs = {str(job.get("name")): job for job in from_documents(self._get("/v1/jobs") or []).jobs}
+        if any(self._is_same(job, jobs[job.name]) for job in self._own if job.name in jobs):
+            raise DumpError(f"{self.url} is this cluster itself: import the job from the URL of the old one")
+        return jobs
+
+    def timezone(self) -> str:
+        """Return the zone of jobs that have none. Only dkronpy says it."""
+        match self._get("/v1/"):
+            case {"agent": {"timezone": str(zone)}}:
+                return zone
+            case _:
+                return ""
+
+    def read_clock(self) -> int:
+        """Return the `second` that it is there now."""
+        self._get("/v1/")
+        return self.second
+
+    def job(self, name: str) -> Json:
+        return from_documents([self._get(job_path(name))]).jobs[0]
+
+    def busy(self) -> set[str] | None:
+        """Return the jobs with runs in flight; None if the cluster doesn't say. Dkron can since 2.1, while all its
+        servers answer."""
+        try:
+            return set(executions_in(self._get("/v1/busy")))
+        except Refused:
+            return None
+
+    def paused(self) -> bool:
+        """Whether dkronpy schedules nothing, or Dkron takes no jobs."""
+        try:
+            return bool(self._get("/v1/pause").get("paused"))
+        except NotFound:  # before Dkron 4.0.9
+            return False
+
+    def runs(self, job: Json, since: int, *, output: bool = False) -> PastRuns:
+        """Return a job's runs. Those whose fire was before `since` may be left out."""
+        query = {"output_size_limit": str(4 * OUTPUT_TAIL if output else 0)}
+        if is_ours(job):
+            query |= {"since": rfc3339(max(since, 1)), "limit": str(_MOST), "skipped": "true"}
+        name = job["name"]
+        executions = executions_in({name: self._get(f"{job_path(name)}/executions", **query)})[name]
+        more = bool(self._headers.get("X-Next-Cursor")) if is_ours(job) else None
+        return past_runs(executions, job, now=self.second, more=more)
+
+    def set_active(self, job: Json, *, active: bool) -> None:
+        """Enable or disable a job that was just read. Unlike a toggle, this can be repeated."""
+        if is_ours(job):
+            self._transport.request("PATCH", job_path(job["name"]), body={"disabled": not active})
+            return
+        changed = {**job, "disabled": not active}
+        if dialect_of(job) is not Dialect.V1:
+            changed["metadata"] = {**(job.get("metadata") or {}), SWITCHED: rfc3339(self.second)}
+        self._transport.request("POST", "/v1/jobs", body=changed)
+
+    def switched(self, job: Json) -> int:
+        """Return when a job was last enabled or disabled; 0 if that is unknown. For Dkron, this is the second before
+        `set_active`."""
+        if not is_ours(job):
+            return time_in(job.get("metadata") or {}, SWITCHED)
+        return next((time_in(change, "at") for change in self._changes(job) if "disabled" in change["changes"]), 0)
+
+    def _changes(self, job: Json) -> list[Json]:
+        return self._get(f"{job_path(job['name'])}/changes")
+
+    def _is_same(self, job: Job, there: Json) -> bool:
+        """A cluster that was restored from the same backup has a job of the same age, but not its later revisions."""
+        if not is_ours(there) or time_in(there, "created_at") != job.created:
+            return False
+        return any(time_in(change, "at") == job.since for change in self._changes(there))
+
+    def _get(self, path: str, **query: str) -> Any:
+        answer, self._headers, _ = self._transport.request("GET", path, query=query)
+        if self._transport.stale_since:
+            raise DumpError(f"{self.url} can't reach its store")
+        return answer

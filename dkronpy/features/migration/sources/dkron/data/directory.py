@@ -1,0 +1,197 @@
+"""Reads the files in a data directory of Dkron 2 to 4, and changes nothing in it, not even the times of access.
+
+```text
+raft/raft.db                        the log, which a running Dkron keeps locked
+raft/snapshots/TERM-INDEX-TIME/     meta.json and state.bin; with .tmp while it is written
+```
+"""
+
+from __future__ import annotations
+
+import fcntl
+import mmap
+import os
+import re
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, BinaryIO, Final
+
+import msgspec
+
+from dkronpy.features.migration.importer.dump import Dump, DumpError
+from dkronpy.features.migration.sources.dkron.data import raft
+from dkronpy.features.migration.sources.dkron.data.state import DkronState
+from dkronpy.util.files import bolt
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+    from pathlib import Path
+
+_SNAPSHOT: Final = re.compile(r"(\d+)-(\d+)-(\d+)", re.ASCII)
+_FROM_API: Final = "dkron import dkron http://HOST:8080"
+_ELSEWHERE: Final = f"use the directory of another server, or start Dkron and use {_FROM_API}"
+
+
+@dataclass(frozen=True, slots=True)
+class DkronData:
+    """What a Dkron server knew when it stopped."""
+
+    dump: Dump
+    term: int
+    index: int
+    """With `term`: the last entry. Of several servers, the one with the highest pair knows the most."""
+    voters: tuple[str, ...]
+    """The node names of the servers that vote."""
+    written: int
+    """When Dkron last wrote (ns): the time in its last entry, or else that of the file."""
+
+
+def is_data_dir(path: Path) -> bool:
+    """Whether `path/raft` has data of Dkron. Also true if permissions hide that, so that reading it reports them."""
+    try:
+        return (path / "raft" / "raft.db").exists() or bool(_snapshots(path / "raft"))
+    except OSError:
+        return os.path.isdir(path / "raft")  # unlike Path's, it never raises
+
+
+def read_data_dir(path: Path) -> DkronData:
+    """Read a data directory, or its `raft` folder. Raises DumpError, which names the file and what helps."""
+    folder = path / "raft" if is_data_dir(path) else path
+    file = folder / "raft.db"
+    try:
+        if not file.exists():
+            raise DumpError(_no_log(path, file))
+        with _log(file) as log:
+            return _read(file, log, _snapshots(folder))
+    except PermissionError as error:
+        fix = f"run this as the user that ran Dkron, or allow it with chown -R {os.geteuid()} {folder}"
+        raise DumpError(f"cannot read {error.filename}: {error.strerror}: {fix}") from error
+    except OSError as error:
+        raise DumpError(f"cannot read {error.filename or folder}: {error.strerror}: {_ELSEWHERE}") from error
+
+
+def _no_log(path: Path, file: Path) -> str:
+    if _snapshots(file.parent):
+        fix = f"{_ELSEWHERE}. To take the snapshot alone and lose what came after it, run: touch {file}"
+        return f"{file} is missing: {fix}"
+    if (path / "dkron.db").exists():
+        return f"{path} has the database of a Dkron 1: use dkron import boltdb {path / 'dkron.db'}"
+    return f"{path} has no data of Dkron 2 to 4: name the data-dir of one of its servers, which has raft/raft.db"
+
+
+# ---- The snapshot, and the log behind it.
+
+
+@dataclass(slots=True)
+class _Replay:
+    """The state as of an entry."""
+
+    state: DkronState = field(default_factory=DkronState)
+    term: int = 0
+    index: int = 0
+    voters: tuple[str, ...] = ()
+    written: int = 0
+
+
+def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]]) -> DkronData:
+    modified = file.stat().st_mtime_ns
+    replay, damage = _Replay(written=modified), ""
+    for _, snapshot in snapshots:
+        try:
+            replay = _restore(snapshot)
+            break
+        except ValueError as error:
+            damage = damage or f"{snapshot} is damaged: {error}"
+    try:
+        complete = not log or _follow(replay, log, modified)
+    except bolt.NotBoltError as error:
+        problem = "it is damaged, or the FastLog of Dkron Pro (--fast), which only Dkron can read"
+        raise DumpError(f"{file}: {problem}: start Dkron and use {_FROM_API}") from error
+    except ValueError as error:
+        raise DumpError(f"{file}: {error}: {_ELSEWHERE}") from error
+    if damage and (not complete or replay.index < snapshots[0][0]):
+        raise DumpError(f"{damage}, and the log does not have all that was in it: {_ELSEWHERE}")
+    if not complete:
+        raise DumpError(f"{file}: entry {replay.index + 1} is missing, and no snapshot covers it: {_ELSEWHERE}")
+    return DkronData(replay.state.drain(replay.written), replay.term, replay.index, replay.voters, replay.written)
+
+
+def _restore(snapshot: Path) -> _Replay:
+    """Read a snapshot. Raises ValueError if it is damaged."""
+    try:
+        with _open(snapshot / "meta.json") as file:
+            meta = msgspec.json.decode(file.read(), type=raft.SnapshotMeta)
+        with _open(snapshot / "state.bin") as file:
+            if not meta.describes(file):
+                raise ValueError("state.bin does not have the checksum in meta.json")
+            state = DkronState()
+            for key, value in raft.snapshot_pairs(file):
+                state.load(key, value)
+            return _Replay(state, meta.term, meta.index, meta.configuration.voters, os.fstat(file.fileno()).st_mtime_ns)
+    except FileNotFoundError as error:
+        raise ValueError(f"{error.filename} is missing") from error
+    except msgspec.DecodeError as error:
+        raise ValueError(f"meta.json: {error}") from error
+
+
+def _follow(replay: _Replay, log: bytes | mmap.mmap, modified: int) -> bool:
+    """Carry out the entries that the state lacks. Return False at a gap. Raises ValueError.
+
+    The last entries may not have reached a majority. Raft would keep them, too, if this server were elected."""
+    for entry in raft.log_entries(log, replay.index):
+        if entry.term < replay.term:  # left by a deposed leader, and overruled by the snapshot that its successor sent
+            break
+        if entry.index != replay.index + 1:
+            return False
+        try:
+            if entry.type == raft.COMMAND:
+                replay.state.apply(entry.content, entry.time)
+            elif entry.type == raft.CONFIGURATION:
+                replay.voters = entry.servers().voters
+        except (ValueError, msgspec.DecodeError) as error:
+            raise ValueError(f"entry {entry.index} is damaged: {error}") from error
+        replay.term, replay.index, replay.written = entry.term, entry.index, entry.time or modified
+    return True
+
+
+# ---- Files.
+
+
+def _snapshots(folder: Path) -> list[tuple[int, Path]]:
+    """Return the finished snapshots with their indexes, newest first. Raises OSError."""
+    try:
+        descriptor = _untouched(folder / "snapshots", os.O_RDONLY | os.O_DIRECTORY)
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+    try:
+        names = [match for name in os.listdir(descriptor) if (match := _SNAPSHOT.fullmatch(name))]
+    finally:
+        os.close(descriptor)
+    ordered = sorted(((int(name[1]), int(name[2]), name[0]) for name in names), reverse=True)
+    return [(index, folder / "snapshots" / name) for _, index, name in ordered]
+
+
+@contextmanager
+def _log(path: Path) -> Generator[bytes | mmap.mmap]:
+    """Provide the log's bytes. No Dkron can start meanwhile."""
+    with _open(path) as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise DumpError(f"{path} is locked by a Dkron that still runs: stop it, or use {_FROM_API}") from None
+        try:
+            yield mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) if path.stat().st_size else b""
+        finally:
+            fcntl.flock(file, fcntl.LOCK_UN)  # the mapping would keep the lock
+
+
+def _open(path: Path) -> BinaryIO:
+    return open(path, "rb", opener=_untouched)
+
+
+def _untouched(path: str | Path, flags: int) -> int:
+    """Open a file without changing its time of access, if this user may ask for that: its owner, or root."""
+    try:
+        return os.open(path, flags | getattr(os, "O_NOATIME", 0))
+    except PermissionError:
+        return os.open(path, flags)

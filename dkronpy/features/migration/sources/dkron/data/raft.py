@@ -1,0 +1,157 @@
+"""The formats of hashicorp/raft: entries of the log, the servers of a cluster, and snapshots with Dkron's records."""
+
+from __future__ import annotations
+
+import base64
+import struct
+from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
+
+import msgspec
+
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.sources.dkron.data.records import YEAR_ONE, fields
+from dkronpy.util.files import bolt
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from mmap import mmap
+
+# ---- The log: a BoltDB file with entries in MessagePack.
+
+COMMAND, CONFIGURATION = 0, 5
+"""Kinds of entries. The others are Raft's own business."""
+_VOTER: Final = 0
+_NIL: Final = msgspec.Raw(b"\xc0")
+_HEAD_SIZES: Final = {0xC4: 2, 0xD9: 2, 0xC5: 3, 0xDA: 3, 0xC6: 5, 0xDB: 5}
+_GO_TIME: Final = struct.Struct(">xqi")  # version, seconds since the year 1, ns; the zone follows
+
+
+class RaftServer(msgspec.Struct, rename="pascal"):
+    id: str = msgspec.field(name="ID")
+    suffrage: int = _VOTER
+
+
+class RaftServers(msgspec.Struct, rename="pascal"):
+    servers: list[RaftServer] | None = None
+
+    @property
+    def voters(self) -> tuple[str, ...]:
+        return tuple(server.id for server in self.servers or () if server.suffrage == _VOTER)
+
+
+class RaftEntry(msgspec.Struct, rename="pascal"):
+    index: int
+    term: int
+    type: int
+    # Go writes bytes as MessagePack's strings, which are not UTF-8 then.
+    data: msgspec.Raw = _NIL
+    appended_at: msgspec.Raw = _NIL
+
+    @property
+    def content(self) -> bytes:
+        return _bytes(self.data)
+
+    @property
+    def time(self) -> int:
+        """When the leader wrote it (ns); 0 before Dkron 3.1.7."""
+        packed = _bytes(self.appended_at)
+        if len(packed) not in (15, 16):
+            return 0
+        seconds, nanos = _GO_TIME.unpack_from(packed)
+        time = (seconds + YEAR_ONE) * SECOND + nanos
+        return time if 0 < time < 1 << 63 else 0
+
+    def servers(self) -> RaftServers:
+        """Return the content of a configuration. Raises msgspec.DecodeError."""
+        return msgspec.msgpack.decode(self.content, type=RaftServers)
+
+
+def _bytes(raw: msgspec.Raw) -> bytes:
+    packed = memoryview(raw)
+    return bytes(packed[_HEAD_SIZES.get(packed[0], 1) :])
+
+
+def log_entries(data: bytes | mmap, after: int) -> Iterator[RaftEntry]:
+    """Yield the entries behind an index, in order. Raises ValueError."""
+    for path, value in bolt.entries(data):
+        if path[0] == b"logs" and (index := int.from_bytes(path[-1])) > after:
+            try:
+                yield msgspec.msgpack.decode(value, type=RaftEntry)
+            except (msgspec.DecodeError, RecursionError) as error:
+                raise ValueError(f"entry {index} is damaged: {error}") from error
+
+
+# ---- Snapshots: meta.json, and state.bin with the keys and values.
+
+_CHUNK: Final = 1 << 16
+"""The most that a chunk of an xz stream can hold."""
+_XZ_HEAD: Final = 24
+"""The size of the headers of an xz stream and its first block."""
+
+
+class SnapshotMeta(msgspec.Struct, rename="pascal"):
+    index: Annotated[int, msgspec.Meta(ge=0)]
+    term: int
+    configuration: RaftServers
+    crc: str = msgspec.field(name="CRC")
+
+    def describes(self, state: BinaryIO) -> bool:
+        """Whether the file has this checksum. It is the CRC-64 of xz, which Python only offers as a part of that
+        format. A loop in Python would take minutes, so present the file as an uncompressed xz stream."""
+        import lzma  # some builds of Python lack it, and they must still be able to start an agent
+
+        checker = lzma.LZMADecompressor(lzma.FORMAT_XZ)
+        checker.decompress(lzma.compress(b"x", check=lzma.CHECK_CRC64, preset=0)[:_XZ_HEAD])
+        size = 0
+        while chunk := state.read(_CHUNK):
+            checker.decompress(b"\1" + (len(chunk) - 1).to_bytes(2) + chunk)
+            size += 3 + len(chunk)
+        try:
+            crc = base64.b64decode(self.crc)
+            checker.decompress(bytes(4 - size % 4) + crc[::-1])  # the end of the block, padded
+        except (lzma.LZMAError, ValueError):
+            return False
+        return len(crc) == 8
+
+
+def snapshot_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the keys and values of a snapshot. Raises ValueError."""
+    state.seek(0)
+    head = state.read(4)
+    state.seek(0)
+    return _buntdb_pairs(state) if head in (b"*3\r\n", b"*5\r\n") else _badger_pairs(state)
+
+
+def _buntdb_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
+    """Since Dkron 2.1: commands in Redis's protocol, `set KEY VALUE`, perhaps with a time to live."""
+    while line := state.readline(32):
+        words = [_exactly(state, _count(state.readline(32), b"$") + 2)[:-2] for _ in range(_count(line, b"*"))]
+        if len(words) < 3 or words[0] != b"set":
+            raise ValueError(f"it has an unknown command before byte {state.tell()}")
+        yield words[1], words[2]
+
+
+def _count(line: bytes, mark: bytes) -> int:
+    if not line.startswith(mark) or not line[1:].strip().isdigit():
+        raise ValueError(f"it has {line!r} in place of a length")
+    return int(line[1:])
+
+
+def _badger_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
+    """Dkron 2.0: lists in protobuf, each after its size. The versions of a key follow each other, newest first, and a
+    deleted key has no value."""
+    last = None
+    while head := state.read(8):
+        for _, pair in fields(_exactly(state, int.from_bytes(head, "little"))):
+            parts = dict(fields(pair)) if isinstance(pair, bytes) else {}
+            key, value = parts.get(1), parts.get(2)
+            if key != last and isinstance(key, bytes) and isinstance(value, bytes) and value:
+                yield key, value
+            last = key
+
+
+def _exactly(state: BinaryIO, size: int) -> bytes:
+    data = state.read(size) if size < 1 << 31 else b""
+    if len(data) != size:
+        raise ValueError("it ends in the middle of a record")
+    return data

@@ -1,0 +1,250 @@
+"""Dkron's jobs and executions as it stores them, and as its API shows them.
+
+Commands in the log are protobuf messages. So are the values in snapshots until Dkron 3.1, which writes the same
+messages as JSON. Fields have only been added since 2.0, and their numbers have never changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+
+import msgspec
+
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+
+if TYPE_CHECKING:
+    from dkronpy.features.migration.importer.dump import Json
+
+# ---- Protobuf's wire format.
+
+_VARINT, _LENGTH = 0, 2
+_FIXED_SIZES: Final = {1: 8, 5: 4}
+
+
+def fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
+    """Yield the numbers and values of a message's fields. Raises ValueError."""
+    at = 0
+    while at < len(message):
+        tag, at = _varint(message, at)
+        kind = tag & 7
+        if kind == _VARINT:
+            value, at = _varint(message, at)
+            yield tag >> 3, value - (value >> 63 << 64)
+            continue
+        if kind != _LENGTH and kind not in _FIXED_SIZES:
+            raise ValueError(f"field {tag >> 3} has the unknown type {kind}")
+        size, at = _varint(message, at) if kind == _LENGTH else (_FIXED_SIZES[kind], at)
+        if at + size > len(message):
+            raise ValueError(f"field {tag >> 3} is cut off")
+        yield tag >> 3, message[at : at + size]
+        at += size
+
+
+def _varint(message: bytes, at: int) -> tuple[int, int]:
+    """Return a number, and where it ends."""
+    value = shift = 0
+    for byte in message[at : at + 10]:
+        value |= (byte & 0x7F) << shift
+        shift += 7
+        if byte < 0x80:
+            return value, at + shift // 7
+    raise ValueError("a number is cut off")
+
+
+def field(message: bytes, number: int) -> bytes:
+    """Return a field that holds a text or another message; empty if it is missing. Raises ValueError."""
+    value = dict(fields(message)).get(number, b"")
+    if isinstance(value, int):
+        raise ValueError(f"field {number} is a number")
+    return value
+
+
+_Reader = Callable[[Any], Any]
+
+
+def _message(names: Mapping[int, tuple[str, _Reader]]) -> _Reader:
+    """Return a reader that turns a message into the object that Go writes for it in JSON."""
+
+    def read(message: bytes) -> Json:
+        record: Json = {}
+        for number, value in fields(message):
+            if number in names:
+                name, reader = names[number]
+                part = reader(value)
+                # Lists and maps come as one field for each item.
+                if name in record and isinstance(part, list):
+                    record[name] += part
+                elif name in record and isinstance(part, dict):
+                    record[name] |= part
+                else:
+                    record[name] = part
+        return record
+
+    return read
+
+
+def _text(value: bytes) -> str:
+    return str(value, "utf-8", "replace")
+
+
+def _map(reader: _Reader) -> _Reader:
+    return lambda item: {_text(field(item, 1)): reader(field(item, 2))}
+
+
+_TEXTS: Final = _map(_text)
+_TIME: Final = _message({1: ("seconds", int), 2: ("nanos", int)})
+_OPTIONAL_TIME: Final = _message({1: ("has_value", bool), 2: ("time", _TIME)})
+_JOB: Final = _message(
+    {
+        1: ("name", _text),
+        2: ("timezone", _text),
+        3: ("schedule", _text),
+        7: ("owner", _text),
+        8: ("owner_email", _text),
+        9: ("success_count", int),
+        10: ("error_count", int),
+        11: ("disabled", bool),
+        12: ("tags", _TEXTS),
+        13: ("retries", int),
+        14: ("dependent_jobs", lambda name: [_text(name)]),
+        15: ("parent_job", _text),
+        16: ("concurrency", _text),
+        17: ("executor", _text),
+        18: ("executor_config", _TEXTS),
+        19: ("status", _text),
+        20: ("metadata", _TEXTS),
+        23: ("next", _TIME),
+        24: ("displayname", _text),
+        25: ("last_success", _OPTIONAL_TIME),
+        26: ("last_error", _OPTIONAL_TIME),
+        27: ("processors", _map(_message({1: ("config", _TEXTS)}))),
+        28: ("ephemeral", bool),
+        29: ("expires_at", _OPTIONAL_TIME),
+        30: ("starts_at", _OPTIONAL_TIME),
+    }
+)
+_EXECUTION: Final = _message(
+    {
+        1: ("job_name", _text),
+        2: ("success", bool),
+        3: ("output", lambda output: output),
+        4: ("node_name", _text),
+        5: ("group", int),
+        6: ("attempt", int),
+        7: ("started_at", _TIME),
+        8: ("finished_at", _TIME),
+    }
+)
+
+# ---- The records.
+
+YEAR_ONE: Final = -62_135_596_800
+"""Go's zero time, which means "never", in seconds since the epoch."""
+_YEAR_10000: Final = 253_402_300_800
+
+
+class GoTime(msgspec.Struct, frozen=True, order=True):
+    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE, lt=_YEAR_10000)] = 0
+    nanos: Annotated[int, msgspec.Meta(ge=0, lt=SECOND)] = 0
+
+    @property
+    def ns(self) -> int:
+        return self.seconds * SECOND + self.nanos
+
+
+NEVER: Final = GoTime(YEAR_ONE)
+
+
+class OptionalTime(msgspec.Struct, frozen=True, order=True):
+    has_value: bool = False
+    time: GoTime = NEVER
+
+    def shown(self) -> str | None:
+        return rfc3339(self.time.ns) if self.has_value else None
+
+
+class DkronProcessor(msgspec.Struct):
+    config: dict[str, str] = {}
+
+
+class DkronJob(msgspec.Struct):
+    name: str = ""
+    displayname: str = ""
+    timezone: str = ""
+    schedule: str = ""
+    owner: str = ""
+    owner_email: str = ""
+    success_count: int = 0
+    error_count: int = 0
+    last_success: OptionalTime = OptionalTime()
+    last_error: OptionalTime = OptionalTime()
+    disabled: bool = False
+    tags: dict[str, str] | None = None
+    metadata: dict[str, str] | None = None
+    retries: int = 0
+    dependent_jobs: list[str] = []
+    parent_job: str = ""
+    processors: dict[str, DkronProcessor] = {}
+    concurrency: str = ""
+    executor: str = ""
+    executor_config: dict[str, str] | None = None
+    status: str = ""
+    next: GoTime = GoTime()
+    ephemeral: bool = False
+    starts_at: OptionalTime | None = None
+    """None if a Dkron before 4.0.9 wrote the job."""
+    expires_at: OptionalTime = OptionalTime()
+
+    def shown(self) -> Json:
+        """Return the job as the API of Dkron 4 shows it."""
+        return {
+            "id": self.name,
+            **msgspec.structs.asdict(self),
+            "last_success": self.last_success.shown(),
+            "last_error": self.last_error.shown(),
+            "dependent_jobs": self.dependent_jobs or None,
+            "processors": {name: processor.config for name, processor in self.processors.items()},
+            "next": rfc3339(self.next.ns),
+            "starts_at": self.starts_at.shown() if self.starts_at else None,
+            "expires_at": self.expires_at.shown(),
+        }
+
+
+class DkronExecution(msgspec.Struct):
+    job_name: str = ""
+    started_at: GoTime = NEVER
+    finished_at: GoTime = NEVER
+    success: bool = False
+    output: bytes = b""
+    node_name: str = ""
+    group: int = 0
+    attempt: int = 0
+
+    @property
+    def key(self) -> str:
+        return f"{self.started_at.ns}-{self.node_name}"
+
+    def shown(self) -> Json:
+        """Return the execution as the API of Dkron 4 shows it."""
+        return {
+            "id": self.key,
+            **msgspec.structs.asdict(self),
+            "started_at": rfc3339(self.started_at.ns),
+            "finished_at": rfc3339(self.finished_at.ns),
+            "output": _text(self.output),
+        }
+
+
+_Record = TypeVar("_Record", DkronJob, DkronExecution)
+
+
+def decode(value: bytes, kind: type[_Record]) -> _Record:
+    """Read a job or an execution from protobuf or JSON. Raises ValueError."""
+    try:
+        if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have
+            return msgspec.json.decode(value, type=kind)
+        return msgspec.convert((_JOB if kind is DkronJob else _EXECUTION)(value), kind)
+    except (msgspec.DecodeError, TypeError, RecursionError) as error:  # TypeError: a number in place of a text
+        raise ValueError(str(error)) from error

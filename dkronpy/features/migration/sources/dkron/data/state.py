@@ -1,0 +1,177 @@
+"""Carries out the commands in Dkron's log as its servers do. The log also has the commands that they rejected."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from enum import IntEnum
+from typing import Final
+
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.migration.importer.dump import Dialect, Dump, Json
+from dkronpy.features.migration.sources.dkron.data.records import (
+    NEVER,
+    DkronExecution,
+    DkronJob,
+    GoTime,
+    OptionalTime,
+    decode,
+    field,
+)
+from dkronpy.features.migration.sources.dkron.schedules import fires
+
+MAX_EXECUTIONS: Final = 100
+"""How many executions Dkron keeps of each job."""
+
+
+class DkronCommand(IntEnum):
+    """The first byte of a command. A protobuf message follows."""
+
+    SET_JOB = 0
+    DELETE_JOB = 1
+    SET_EXECUTION = 2
+    DELETE_EXECUTIONS = 3
+    EXECUTION_DONE = 4
+
+
+class DkronState:
+    """What a Dkron server has in memory."""
+
+    def __init__(self) -> None:
+        self._jobs: dict[str, DkronJob] = {}
+        self._executions: defaultdict[str, dict[str, DkronExecution]] = defaultdict(dict)
+        """By job and key. The job need not exist: it can be deleted while an execution starts."""
+        self._scheduled: dict[str, int] = {}
+        """When jobs got their schedules (ns); 0 if the log does not say."""
+        self._badger = False
+        """Whether the snapshot is from Dkron 2.0, whose keys have slashes."""
+
+    def load(self, key: bytes, value: bytes) -> None:
+        """Add a record of a snapshot. Ignores others than jobs and executions, such as statistics and Pro's tokens.
+        Raises ValueError."""
+        if key.startswith((b"jobs:", b"jobs/")):
+            job = decode(value, DkronJob)
+            self._jobs[job.name] = job
+            self._badger = key.startswith(b"jobs/")
+        elif key.startswith((b"executions:", b"executions/")):
+            self._store(decode(value, DkronExecution))
+
+    def apply(self, command: bytes, time: int) -> None:
+        """Carry out a command that was written at `time` (ns, or 0). Ignores unknown ones, as Dkron does with those of
+        Pro. Raises ValueError."""
+        if not command:
+            raise ValueError("the command is empty")
+        message = command[1:]
+        match command[0]:
+            case DkronCommand.SET_JOB:
+                self._set_job(decode(message, DkronJob), time)
+            case DkronCommand.DELETE_JOB:
+                self._delete_job(field(message, 1).decode())
+            case DkronCommand.SET_EXECUTION:
+                self._set_execution(decode(message, DkronExecution))
+            case DkronCommand.DELETE_EXECUTIONS:
+                self._clear(field(message, 1).decode())
+            case DkronCommand.EXECUTION_DONE:
+                self._finish(decode(field(message, 1), DkronExecution))
+            case _:
+                pass
+
+    def drain(self, written: int) -> Dump:
+        """Return the jobs and executions, and forget the latter, so that no output is in memory twice. `written` is
+        when Dkron last wrote (ns)."""
+        jobs: list[Json] = []
+        executions: dict[str, tuple[Json, ...]] = {}
+        for name, job in sorted(self._jobs.items()):
+            if job.next == NEVER:
+                job.next = _first_fire(job, self._scheduled.get(name) or written)
+            jobs.append(job.shown())
+            kept = self._executions.pop(name, {})
+            executions[name] = tuple(kept.pop(key).shown() for key in sorted(kept, reverse=True))
+        return Dump(tuple(jobs), executions)
+
+    # ---- Jobs.
+
+    def _set_job(self, job: DkronJob, time: int) -> None:
+        # The API checks everything else before it writes to the log.
+        if not job.name or job.parent_job == job.name or (job.parent_job and job.parent_job not in self._jobs):
+            return
+        old = self._jobs.get(job.name, DkronJob())
+        job.success_count = max(job.success_count, old.success_count)
+        job.error_count = max(job.error_count, old.error_count)
+        job.last_success = max(job.last_success, old.last_success)
+        job.last_error = max(job.last_error, old.last_error)
+        job.status = old.status or job.status
+        if job.starts_at is not None:  # before 4.0.9, an edit replaces this list
+            job.dependent_jobs = old.dependent_jobs or job.dependent_jobs
+        if job.schedule == old.schedule:
+            job.next = max(job.next, old.next)
+        else:
+            job.next, self._scheduled[job.name] = NEVER, time
+        self._jobs[job.name] = job
+        if job.parent_job != old.parent_job:
+            self._leave_parent(old)
+            if job.parent_job:
+                self._jobs[job.parent_job].dependent_jobs.append(job.name)
+
+    def _delete_job(self, name: str) -> None:
+        job = self._jobs.get(name)
+        if job is None or job.dependent_jobs:
+            return
+        del self._jobs[name]
+        self._leave_parent(job)
+        # Since 2.1, Dkron also deletes the executions of all jobs whose names begin with this one.
+        for other in [name] if self._badger else [other for other in self._executions if other.startswith(name)]:
+            self._executions.pop(other, None)
+
+    def _leave_parent(self, job: DkronJob) -> None:
+        if parent := self._jobs.get(job.parent_job):
+            parent.dependent_jobs = [name for name in parent.dependent_jobs if name != job.name]
+
+    def _clear(self, name: str) -> None:
+        """Delete a job's executions and reset its counters. Dkron 4.1 is the first to write this command."""
+        if job := self._jobs.get(name):
+            self._executions.pop(name, None)
+            job.success_count = job.error_count = 0
+            job.last_success = job.last_error = OptionalTime()
+            job.status = ""
+
+    # ---- Executions.
+
+    def _store(self, execution: DkronExecution) -> None:
+        kept = self._executions[execution.job_name]
+        old = kept.get(execution.key)
+        if old is None or old.finished_at.seconds <= execution.finished_at.seconds:
+            kept[execution.key] = execution
+
+    def _set_execution(self, execution: DkronExecution) -> None:
+        self._store(execution)
+        kept = self._executions[execution.job_name]
+        while len(kept) > MAX_EXECUTIONS:
+            del kept[min(kept.values(), key=lambda other: other.started_at).key]
+
+    def _finish(self, execution: DkronExecution) -> None:
+        job = self._jobs.get(execution.job_name)
+        if job is None:
+            return
+        kept = self._executions[job.name]
+        # Dkron goes on while it writes a snapshot, so that can already have a result that the log has behind it.
+        old = kept.get(execution.key)
+        new = old is None or old.finished_at != execution.finished_at
+        self._store(execution)
+        finished = OptionalTime(has_value=True, time=execution.finished_at)
+        if new and execution.success:
+            job.success_count, job.last_success = job.success_count + 1, finished
+        elif new:
+            job.error_count, job.last_error = job.error_count + 1, finished
+        ends = {other.success for other in kept.values() if other.group == execution.group}
+        job.status = "partially_failed" if len(ends) > 1 else "failed" if ends == {False} else "success"
+
+
+def _first_fire(job: DkronJob, after: int) -> GoTime:
+    """Return the `next` of a job that has not run since it got its schedule, which the log does not have."""
+    if job.starts_at and job.starts_at.has_value and job.starts_at.time.ns > after:
+        return job.starts_at.time
+    try:
+        times = fires(job.schedule, job.timezone, Dialect.V4, job=job.name, after=after, count=1)
+    except ValueError:  # it has a parent instead, or the import reports the schedule
+        return NEVER
+    return GoTime(*divmod(times[0], SECOND)) if times else NEVER

@@ -1,0 +1,168 @@
+"""Reads jobs from Dkron's files, from a running Dkron, or from another dkronpy server."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import time
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
+
+import msgspec
+
+from dkronpy.client.transport import Transport
+from dkronpy.client.values import NotFound, Refused
+from dkronpy.features.migration.importer.dump import Dump, DumpError, from_documents, from_pairs
+from dkronpy.storage.backup.file import HEAD
+from dkronpy.util.files import bolt
+from dkronpy.util.files.documents import parse
+from dkronpy.util.files.kinds import RAFT_FILE, begins_backup, kind_of_bytes
+from dkronpy.util.files.text import decoded, read_bytes
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from dkronpy.client.values import Certificates
+
+# ---- Reads files of Dkron: the database of version 1, and JSON from its API.
+
+MAX_SIZE: Final = 1 << 30
+"""The largest file of jobs or executions, in bytes. Executions come with their output."""
+LOCK_WAIT: Final = 10.0
+"""Seconds to wait for a running Dkron, which locks the file for each write."""
+_INDEX: Final = 8
+"""Bytes before each value: Dkron's count of writes."""
+
+
+def read_boltdb(path: Path, keyspace: str) -> Dump:
+    """Read the database file of Dkron 1.x, which may be running. Raises OSError and DumpError."""
+    data = _locked(path)
+    pairs: list[tuple[str, bytes]] = []
+    buckets: set[str] = set()
+    try:
+        for (bucket, *rest), value in bolt.entries(data):
+            buckets.add(bucket.decode("utf-8", "replace"))
+            if len(rest) == 1 and bucket == keyspace.encode():
+                pairs.append((rest[0].decode(), value[_INDEX:]))
+        return from_pairs(pairs, keyspace)
+    except (bolt.BoltError, UnicodeDecodeError) as error:
+        kind = kind_of_bytes(data[:HEAD], str(path))
+        problem = f"it is {kind}" if kind and "import boltdb" not in kind else error
+        raise DumpError(f"{path}: {problem}") from error
+    except DumpError as error:
+        if buckets and buckets <= {"conf", "logs"}:
+            raise DumpError(f"{path}: it is {RAFT_FILE}") from error
+        named = f" (the file has: {', '.join(sorted(buckets))})" if buckets - {keyspace} else ""
+        raise DumpError(f"{path}: {error}{named}") from error
+
+
+def read_json(path: Path, executions: Path | None) -> Dump:
+    """Read a file with a list of jobs, and perhaps one with executions. Raises OSError and DumpError."""
+    jobs = _decoded(path)
+    runs = None if executions is None else _decoded(executions)
+    try:
+        return from_documents(jobs, runs)
+    except DumpError as error:
+        place = executions if executions is not None and str(error).startswith("executions") else path
+        raise DumpError(f"{place}: {error}") from error
+
+
+def _locked(path: Path) -> bytes:
+    """Return a file's bytes, read while no other program writes it."""
+    with path.open("rb") as file:
+        end = time.monotonic() + LOCK_WAIT
+        while True:
+            try:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                return file.read()
+            except BlockingIOError:
+                if time.monotonic() > end:
+                    raise DumpError(f"{path} is locked by another program: stop the Dkron that has it open") from None
+                time.sleep(0.05)
+
+
+def _decoded(path: Path) -> object:
+    """Return the JSON in a file. Raises OSError and DumpError."""
+    try:
+        with path.open("rb") as file:
+            return json_in(read_bytes(file, MAX_SIZE), str(path))
+    except ValueError as error:
+        raise DumpError(f"{path}: {error}") from error
+
+
+def json_in(data: bytes, path: str = "") -> object:
+    """Return the JSON value in a file's bytes, or a list if it has several. Raises DumpError."""
+    try:
+        if begins_backup(data[:HEAD]):
+            raise ValueError(f"it is {kind_of_bytes(data[:HEAD], path)}")
+        text = decoded(data)
+        try:
+            return msgspec.json.decode(text)
+        except (msgspec.DecodeError, RecursionError):  # find out where and why
+            documents = parse(text, ".json")
+    except ValueError as error:
+        kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:HEAD], path)
+        raise DumpError(f"it is {kind}" if kind else str(error)) from error
+    if not documents:
+        raise DumpError("it is empty")
+    return documents[0] if len(documents) == 1 else documents
+
+
+# ---- Reads a running Dkron, or another dkronpy server, through its HTTP API.
+
+TIMEOUT = 60.0
+"""Seconds to wait for an answer. Old versions read their whole store for each list."""
+TOKENS: Final = "DKRON_SOURCE_TOKENS"
+"""The environment variable with the tokens of other clusters: URL=TOKEN, separated by blanks."""
+WITHOUT_URL: Final = (
+    "so the cluster can't ask it: import from its URL, or use dkron compare --log and dkron take --by-hand"
+)
+
+
+def connect(url: str, files: Certificates, timeout: float) -> Transport:
+    """Return a connection to another cluster, with the token that the environment has for exactly this URL. `files` are
+    for https. Raises DumpError."""
+    tokens: dict[str, str] = {}
+    for entry in os.environ.get(TOKENS, "").split():
+        place, _, token = entry.partition("=")
+        if not (token and place.startswith(("http://", "https://"))):
+            raise DumpError(f"{TOKENS}: write URL=TOKEN, and separate several with blanks")
+        tokens[place.rstrip("/")] = token
+    try:
+        return Transport(url, tokens.get(url.rstrip("/"), ""), timeout, files)
+    except ValueError as error:
+        raise DumpError(str(error)) from error
+
+
+def token_advice(url: str, error: Refused) -> str:
+    """Return what helps if another cluster has answered 401 or 403."""
+    return f"{url} requires a token that allows this ({error}): set {TOKENS}={url}=TOKEN"
+
+
+def job_path(name: str) -> str:
+    return f"/v1/jobs/{quote(name, safe='')}"
+
+
+def read_server(url: str, files: Certificates, progress: Callable[[int, int], None]) -> Dump:
+    """Read all jobs and executions of the server at `url`, with `files` for https. Calls `progress(jobs read, total)`.
+    Raises ClientError and DumpError."""
+    with closing(connect(url, files, TIMEOUT)) as transport:
+        try:
+            jobs: object = transport.request("GET", "/v1/jobs")[0]
+        except Refused as error:
+            if error.status in (401, 403):
+                raise DumpError(token_advice(transport.url, error)) from error
+            raise
+        names = [str(name) for job in from_documents(jobs).jobs if (name := job.get("name"))]
+        executions: dict[str, Any] = {}
+        for number, name in enumerate(names, 1):
+            try:
+                path = f"{job_path(name)}/executions"
+                executions[name] = transport.request("GET", path, query={"skipped": "true"})[0]  # Dkron ignores it
+            except NotFound:  # the job was deleted meanwhile, or has no executions
+                executions[name] = None
+            progress(number, len(names))
+        return replace(from_documents(jobs, executions), url=transport.url)

@@ -1,0 +1,1 @@
+"""Imports and watches the jobs of dsari."""

@@ -1,0 +1,225 @@
+"""Reads a directory of dsari."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any, Final, NamedTuple, cast
+from urllib.parse import parse_qsl, quote, urlencode, urlsplit
+
+from dkronpy.core.model.job import Hash, parse_job
+from dkronpy.core.model.names import Names, is_made_from, name_for
+from dkronpy.core.model.retention import Kept
+from dkronpy.core.options.executors import EXTERNAL
+from dkronpy.core.schedule import local_zone
+from dkronpy.core.schedule.hashing import earlier_weekday
+from dkronpy.core.schedule.zone_names import is_same_clock
+from dkronpy.core.schedule.zones import default_zone
+from dkronpy.features.dsari.config import parse
+from dkronpy.features.dsari.config_files import default_directory, read
+from dkronpy.features.dsari.jobs import Document, documents
+from dkronpy.features.dsari.values import Problem
+from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.features.migration.importer.dump import Json
+from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.model.move import Counterpart, OldScheduler
+from dkronpy.features.migration.sources.dsari.runs import RunCount
+from dkronpy.util.net.hosts import join_host_port
+
+# ---- Finds dsari's data directory and database: in its merged configuration, or else where dsari looks.
+
+_DATA_OF: Final = {"/usr/local/etc/dsari": "/usr/local/lib/dsari", "/etc/dsari": "/var/lib/dsari"}
+"""The data directories of configuration directories. Any other one is called `etc`, with `var` beside it."""
+_PAIR: Final = re.compile(r"(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))")
+"""A setting in libpq's `key=value` form of a DSN."""
+_ONLY_LIBPQ: Final = ("connect_timeout", "keepalives", "tcp_user_timeout")
+"""Beginnings of libpq's settings that another client would send to the server."""
+_ELSEWHERE: Final = ("unix_socket", "read_default_file", "read_default_group")
+"""Settings of a MySQL connection that a URL can't have."""
+
+
+class Place(NamedTuple):
+    """`database` is the path of an SQLite file, or a URL."""
+
+    data_dir: Path
+    database: str
+
+
+def find_place(directory: Path, values: Mapping[str, Any], data_dir: Path | None, database: str) -> Place:
+    """Return where the dsari with this configuration directory keeps its runs. `data_dir` and `database` override the
+    merged configuration. Raises ValueError if the runs aren't there."""
+    data = data_dir or (Path(values["data_dir"]) if values.get("data_dir") else _default_data(directory))
+    if not data.is_dir():
+        raise ValueError(f"dsari's data directory {data} does not exist here: use --data-dir")
+    return Place(data, database or _url(values.get("database") or {}, data))
+
+
+def _default_data(directory: Path) -> Path:
+    for place in (directory.absolute(), default_directory()):
+        if str(place) in _DATA_OF:
+            return Path(_DATA_OF[str(place)])
+        if place.name == "etc" and place.with_name("var").is_dir():
+            return place.with_name("var")
+    return Path("~/.dsari/var").expanduser()
+
+
+def _url(config: Mapping[str, Any], data: Path) -> str:
+    """Return the database that dsari's key `database` describes."""
+    connection = cast("dict[str, Any]", config.get("connection") or {})
+    match config.get("type"):
+        case "postgresql":
+            return _postgresql(str(config.get("dsn") or ""))
+        case "mysql":
+            return _mysql(connection)
+        case "mongodb":
+            return _mongodb(str(config.get("uri") or ""), connection, str(config.get("database") or "dsari"))
+        case _:
+            return str(config.get("file") or data / "dsari.sqlite3")
+
+
+def _postgresql(dsn: str) -> str:
+    if "://" in dsn:
+        return dsn
+    pairs = {key: re.sub(r"\\(.)", r"\1", quoted or plain) for key, quoted, plain in _PAIR.findall(dsn)}
+    if address := pairs.pop("hostaddr", ""):
+        pairs["host"] = address
+    return "postgresql://?" + urlencode(
+        {key: value for key, value in pairs.items() if value and not key.startswith(_ONLY_LIBPQ)}
+    )
+
+
+def _mysql(connection: Mapping[str, Any]) -> str:
+    if key := next(filter(connection.get, _ELSEWHERE), ""):
+        raise ValueError(f"database.connection.{key}: is not supported: use --database mysql://USER:PASSWORD@HOST/NAME")
+    host, port = connection.get("host") or "localhost", connection.get("port") or 3306
+    user = quote(str(connection.get("user") or ""), safe="")
+    password = quote(str(connection.get("passwd") or connection.get("password") or ""), safe="")
+    name = quote(str(connection.get("db") or connection.get("database") or ""), safe="")
+    return f"mysql://{user}:{password}@{join_host_port(str(host), port)}/{name}"
+
+
+def _mongodb(uri: str, connection: Mapping[str, Any], database: str) -> str:
+    """Return a URI that names the database, which dsari's does not have to."""
+    if not uri:
+        options = {key: str(value).lower() if value in (True, False) else value for key, value in connection.items()}
+        host, port = options.pop("host", None) or "localhost", options.pop("port", None) or 27017
+        user, password = options.pop("username", None), options.pop("password", None)
+        login = f"{quote(str(user), safe='')}:{quote(str(password or ''), safe='')}@" if user else ""
+        uri = f"mongodb://{login}{join_host_port(str(host), port)}/?{urlencode(options)}"
+    parts = urlsplit(uri)
+    query = dict(parse_qsl(parts.query))
+    if parts.path.strip("/"):
+        query.setdefault("authSource", parts.path.strip("/"))
+    return parts._replace(path=f"/{quote(database, safe='')}", query=urlencode(query)).geturl()
+
+
+# ---- Turns a configuration directory of dsari into jobs, once. The server does not follow later changes.
+
+_ORIGIN: Final = "dsari"
+_KEEP_ALL: Final = dict.fromkeys(Kept.__struct_fields__, "none")
+"""The `retention` of a job whose whole history is kept."""
+
+
+class Found(NamedTuple):
+    """The content of a directory. `values` are its merged files, `names` the names here by those in dsari, and `groups`
+    the concurrency groups with their limits."""
+
+    values: Mapping[str, Any]
+    jobs: list[Mapped]
+    names: Mapping[str, str]
+    groups: Mapping[str, int]
+    warnings: tuple[Problem, ...]
+
+
+def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mapping[str, Any]] = ()) -> Found:
+    """Return the jobs of a directory, with `tags` if given. Those that are among the server's `stored` jobs keep their
+    names. Raises InvalidConfig."""
+    merged = read(directory)
+    config = parse(merged)
+    converted = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
+    names = {job.original: job.name for job in converted}
+    place = str(directory.absolute())
+    there = {job.name: Counterpart(OldScheduler.DSARI, job.name, place, schedule=job.schedule) for job in config.jobs}
+    jobs = [dataclasses.replace(_mapped(job, tags), counterpart=there[job.original]) for job in converted]
+    return Found(merged.values, jobs, names, config.groups, config.warnings)
+
+
+def names_of(ran: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
+    """Return the names here of dsari's jobs that have run. Those that are no longer configured get free names."""
+    free = Names(taken=configured.values())
+    return {name: configured.get(name) or free.new(name) for name in sorted(ran)}
+
+
+def stored_name(original: str, stored: Mapping[str, Mapping[str, Any]]) -> str:
+    """Return the name that a job of dsari has, or would have, on a server with these jobs."""
+    name = name_for(original)
+    same = (job["name"] for job in stored.values() if job["hash_id"] == original)
+    return next((found for found in same if is_made_from(found, name)), name)
+
+
+def with_runs(
+    jobs: Iterable[Mapped], runs: Mapping[str, RunCount], names: Mapping[str, str], *, replace: bool
+) -> list[Mapped]:
+    """Return the jobs, and those that have run but are no longer in the configuration. Their whole history is kept, as
+    in dsari, unless the configuration has a `retention`, or the job exists already and is not to be replaced."""
+    kept = {job.name: _keeping_all(job, replace=replace) for job in jobs}
+    for original, count in runs.items():
+        name = names[original]
+        kept[name] = dataclasses.replace(kept.get(name) or _retired(name, original), runs=count.total)
+    return list(kept.values())
+
+
+def _keeping_all(job: Mapped, *, replace: bool) -> Mapped:
+    configured = job.document.get("retention")
+    if configured is None:
+        only_new = job.only_new if replace else (*job.only_new, "retention")
+        return dataclasses.replace(job, document={**job.document, "retention": _KEEP_ALL}, only_new=only_new)
+    if not isinstance(configured, dict):
+        return job
+    return dataclasses.replace(job, document={**job.document, "retention": {**_KEEP_ALL, **configured}})
+
+
+def _retired(name: str, original: str) -> Mapped:
+    """Return a disabled job for the runs of one that is no longer in the configuration."""
+    former = "" if name == original else original
+    document: Json = {
+        "name": name,
+        "displayname": former,
+        "hash_id": former,
+        "schedule": "@manually",
+        "executor": EXTERNAL,
+        "disabled": True,
+        "retention": _KEEP_ALL,
+    }
+    text = "it is no longer in dsari's configuration: a disabled job without a command keeps its runs"
+    return Mapped(name, document, _ORIGIN, changes=(ImportChange(ChangeKind.RETIRED, text),), only_new=tuple(document))
+
+
+def _mapped(job: Document, tags: Mapping[str, str]) -> Mapped:
+    document = {**job.value, "tags": dict(tags)} if tags else job.value
+    changes: list[ImportChange] = []
+    if job.name != job.original:
+        text = f"{job.original!r} is not a valid name here: the job is named {job.name!r} and displayed as before"
+        changes.append(ImportChange(ChangeKind.NAME, text))
+    if not tags:
+        changes.append(
+            ImportChange(
+                ChangeKind.TARGET, "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes"
+            )
+        )
+    if "notify" in job.only_new and (address := job.value.get("owner_email")):
+        text = f"MAILTO was only a variable for its commands; here {address} also gets a mail when the job fails"
+        changes.append(ImportChange(ChangeKind.MEANING, f"{text} and when it works again"))
+    if job.translation.reason:
+        changes.append(ImportChange(ChangeKind.FIELDS, job.translation.reason))
+    changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
+    schedule = str(job.value["schedule"])
+    here, there = local_zone(), default_zone().name
+    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or is_same_clock(here, there)):
+        text = f"it has no time zone: dsari used its machine's, and this one has {here}; here it uses the cluster's"
+        changes.append(ImportChange(ChangeKind.ZONE, f"{text}, {there}: to keep its times, set schedule_timezone"))
+    if note := earlier_weekday(schedule, job.original):
+        changes.append(ImportChange(ChangeKind.MEANING, note))
+    return Mapped(job.name, document, _ORIGIN, job.place, schedule, changes=tuple(changes), only_new=job.only_new)

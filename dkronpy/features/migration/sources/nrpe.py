@@ -1,0 +1,205 @@
+"""Turns the commands of Nagios' NRPE into jobs that are checks, with the exit codes of Nagios' plugins.
+
+Source: nrpe.cfg and nrpe.c of NRPE 4. Settings of its server, such as `allowed_hosts`, have no meaning here.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from dkronpy.core.model.names import Names
+from dkronpy.core.schedule.parser import interval_of
+from dkronpy.core.values.units import format_duration
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.lines import check_text, read_lines
+from dkronpy.features.migration.importer.machines import HERE, Machine
+from dkronpy.features.migration.importer.mapped import JobDraft, Mapped, shell_line
+from dkronpy.features.migration.sources.cron.lines import legible
+from dkronpy.util.files.text import FormatError
+
+_COMMAND: Final = re.compile(r"command\[([^\]]+)\]")
+_MACRO: Final = re.compile(r"\$([^$]*)(\$?)")
+_TIMEOUT: Final = 60
+"""NRPE's default for `command_timeout`, in seconds."""
+_DEEPEST: Final = 10
+"""The maximum depth of includes."""
+_COPY: Final = re.compile(r"(.+?)(?<!^/usr/local)/(?:etc/nagios|usr/local/nagios/etc)/.+")
+"""A file in NRPE's usual directories, in a copy of a machine."""
+_USED: Final = frozenset({"command_prefix", "command_timeout", "nrpe_user", "nrpe_group"})
+_KNOWN: Final = _USED | {
+    *("allow_bash_command_substitution", "allow_weak_random_seed", "allowed_hosts", "connection_timeout", "debug"),
+    *("disable_syslog", "dont_blame_nrpe", "keep_env_vars", "listen_queue_size", "log_facility", "log_file"),
+    *("max_commands", "nasty_metachars", "pid_file", "server_address", "server_port"),
+}
+"""NRPE's settings, except commands, includes and those that begin with `ssl_`."""
+
+
+class _Line(NamedTuple):
+    place: str
+    key: str
+    value: str
+    problem: str = ""
+
+
+class Options(NamedTuple):
+    """`schedule` is for every check: NRPE has none, because Nagios calls it."""
+
+    schedule: str
+    prefix: str = ""
+    concurrency_group: str = ""
+
+
+def read_nrpe(path: Path, options: Options, note: Callable[[str], None] = lambda _: None) -> list[Mapped]:
+    """Return the checks in a file and the files that it includes. Calls `note` with a message on each that is missing.
+    A line that can't be read becomes a job with a problem.
+
+    Raises OSError, and ValueError, which names the line."""
+    copy = _COPY.fullmatch(os.path.abspath(path))
+    lines = list(_lines(path, Machine(Path(copy[1])) if copy else HERE, (), note))
+    settings = {line.key: line for line in lines if line.key in _USED and line.value}
+    checks = {match[1]: line for line in lines if (match := _COMMAND.fullmatch(line.key))}
+    for line in lines:
+        if line.key and line.key not in _KNOWN and not line.key.startswith("ssl_") and not _COMMAND.fullmatch(line.key):
+            note(f"{line.place}: NRPE knows no setting {line.key[:60]!r}, so it is left out")
+    names = Names(options.prefix)
+    common = _common(settings)
+    jobs = [_job(name, line, settings, common, options, names.new(name)) for name, line in checks.items()]
+    for line in lines:
+        if not line.key:
+            name = names.new(f"line-{line.place.rpartition(' ')[2]}")
+            jobs.append(Mapped(name, {}, "NRPE", line.place, problem=f"{line.place}: {line.problem}"))
+    return jobs
+
+
+def _common(settings: dict[str, _Line]) -> dict[str, str]:
+    """Return the part of `executor_config` that all checks share. Raises ValueError."""
+    for line in settings.values():
+        if line.problem:
+            raise ValueError(f"{line.place}: {line.problem}")
+    config = {"timeout": f"{_TIMEOUT}s", "exit_codes": "nagios"}
+    if line := settings.get("command_timeout"):
+        timeout = line.value.partition(":")[0].strip()
+        if not re.fullmatch(r"0*[1-9][0-9]{0,7}", timeout, re.ASCII):
+            raise ValueError(f"{line.place}: {line.value!r} is not a number of seconds from 1")
+        config["timeout"] = f"{int(timeout)}s"
+    if user := settings.get("nrpe_user"):
+        group = settings.get("nrpe_group")
+        config["su"] = f"{user.value}:{group.value}" if group else user.value
+    return config
+
+
+def _job(
+    name: str, line: _Line, settings: dict[str, _Line], common: dict[str, str], options: Options, job: str
+) -> Mapped:
+    draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
+    if line.problem:
+        return Mapped(job, {}, draft.origin, line.place, problem=f"{line.place}: {line.problem}")
+    prefix = settings.get("command_prefix")
+    command = f"{prefix.value} {line.value}" if prefix else line.value
+    if any(match[1].startswith("ARG") for match in _MACRO.finditer(command)):
+        draft.problem = (
+            f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: write them into the command"
+        )
+        return draft.done()
+    draft.note(ChangeKind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
+    if command.count("$") % 2 and not command.endswith("$"):
+        draft.note(
+            ChangeKind.MEANING,
+            "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't",
+        )
+    command = _MACRO.sub(lambda match: match[0] if match[1] else "$", command)
+    draft.document |= {
+        "schedule": options.schedule,
+        "concurrency": "forbid",
+        "catchup": {"policy": "latest"},
+        "executor": "shell",
+        "executor_config": {**shell_line(command, {}), **common},
+        "metadata": {"imported_from": line.place, "nrpe_command": name},
+    }
+    if spread := _interval(options.schedule):
+        draft.document["spread"] = spread
+    if options.concurrency_group:
+        draft.document["concurrency_groups"] = [options.concurrency_group]
+    if name != draft.name:
+        draft.document["displayname"] = name
+    return draft.done()
+
+
+def _interval(schedule: str) -> str:
+    """Return the interval of an `@every`, over which the checks are spread; empty for other schedules."""
+    if not schedule.startswith("@every "):
+        return ""
+    try:
+        return format_duration(interval_of(schedule.removeprefix("@every ").strip()))
+    except ValueError:  # reported with the job
+        return ""
+
+
+def _lines(path: Path, machine: Machine, above: tuple[Path, ...], note: Callable[[str], None]) -> Iterator[_Line]:
+    """Yield settings in order, with included files in place."""
+    if path in above or len(above) >= _DEEPEST:
+        raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*above, path)))}")
+    try:
+        text = read_lines(machine.file(path))
+    except FormatError as error:
+        raise ValueError(f"{path}: {error}") from error
+    for line in _settings(text, path):
+        if line.key not in ("include", "include_file", "include_dir"):
+            yield line
+            continue
+        given = path.parent / line.value
+        if machine.is_copy:
+            given = machine.here(machine.there(path).parent / line.value)
+        for part in _files(given, machine) if line.key == "include_dir" else (given,):
+            try:
+                yield from _lines(part, machine, (*above, path), note)
+            except OSError as error:
+                why = f"can't read {part}: {error.strerror}"
+                note(f"{line.place}: {line.key}={line.value} is left out, as in NRPE: {why}")
+
+
+def _settings(text: str, path: Path) -> list[_Line]:
+    """Return the lines of one file. Those that are no setting have no key."""
+    lines: list[_Line] = []
+    continued = False
+    for number, line in enumerate(map(str.strip, text.split("\n")), 1):
+        if not line or line.startswith("#"):
+            continue
+        key, equals, value = (part.strip() for part in line.partition("="))
+        place = f"{path}, line {number}"
+        if continued and not (equals and re.fullmatch(r"\w+(?:\[.*\])?", key)):
+            problem = "NRPE doesn't join lines that end with a backslash: write the command on one line"
+            lines[-1] = lines[-1]._replace(problem=problem)
+        elif not equals or not key:
+            lines.append(_Line(place, "", "", f"{line[:60]!r} is not NAME=VALUE"))
+        else:
+            lines.append(_checked(_Line(place, key, value)))
+        continued = line.endswith("\\")
+    return lines
+
+
+def _checked(line: _Line) -> _Line:
+    value = legible(line.value)
+    try:
+        check_text(line.key + value)
+    except ValueError as error:
+        return line._replace(problem=str(error))
+    return line._replace(value=value)
+
+
+def _files(folder: Path, machine: Machine) -> list[Path]:
+    """Return the files of an `include_dir` in NRPE's order; the directory itself if it can't be read."""
+    files: list[Path] = []
+    try:
+        for path in sorted(folder / file.name for file in machine.file(folder).iterdir()):
+            if path.suffix == ".cfg":
+                files += [path] if machine.file(path).is_file() else []
+            elif machine.file(path).is_dir() and not path.name.startswith("."):
+                files += _files(path, machine)
+    except OSError:
+        return [folder]
+    return files

@@ -1,0 +1,1 @@
+"""Imports, watches and switches the timers of systemd."""

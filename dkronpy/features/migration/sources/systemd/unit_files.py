@@ -1,0 +1,239 @@
+"""Reads systemd's unit files."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, NamedTuple, TypeVar
+
+from dkronpy.features.migration.importer.lines import check_text
+from dkronpy.features.migration.importer.machines import HERE, Account, Machine
+
+# ---- Reads systemd's unit files, as `systemd.syntax(7)` defines them.
+
+TIMES: Final = ("OnCalendar", "OnActiveSec", "OnBootSec", "OnStartupSec", "OnUnitActiveSec", "OnUnitInactiveSec")
+"""The settings that say when a timer fires. An empty one clears them all."""
+WHITE_SPACE: Final = " \t\n\r"
+_Value = TypeVar("_Value")
+
+
+class UnitError(ValueError):
+    """Invalid unit file or setting. The message names the place."""
+
+
+class Setting(NamedTuple):
+    """A setting's value. `place` is its file and line."""
+
+    key: str
+    text: str
+    place: str
+
+    def read(self, parse: Callable[[str], _Value]) -> _Value:
+        """Return the parsed value. Raises UnitError, which names the place, if `parse` raises ValueError."""
+        try:
+            return parse(self.text)
+        except ValueError as error:
+            raise UnitError(f"{self.place}: {self.key}={self.text[:80]}: {error}") from error
+
+
+@dataclass
+class Unit:
+    """A unit with its drop-ins. `owner` is the user whose own systemd has it."""
+
+    name: str
+    path: Path
+    machine: Machine = HERE
+    owner: Account | None = None
+    sections: dict[str, dict[str, list[Setting]]] = field(default_factory=dict[str, dict[str, list[Setting]]])
+    """Settings by section and name. Repeated settings add to a list; an empty one clears it."""
+    ignored: list[str] = field(default_factory=list[str])
+    """The places of lines that systemd ignores, and why."""
+
+    def all(self, section: str, key: str) -> list[Setting]:
+        return self.sections.get(section, {}).get(key, [])
+
+    def last(self, section: str, key: str, default: str = "") -> Setting:
+        """Return a setting's last value, which is the one that applies."""
+        values = self.all(section, key)
+        return values[-1] if values else Setting(key, default, str(self.path))
+
+
+def parse_unit(text: str, source: str, unit: Unit) -> None:
+    """Add the settings of a file to a unit. Raises UnitError."""
+    section: dict[str, list[Setting]] | None = None
+    for number, line in _lines(text):
+        place = f"{source}, line {number}"
+        try:
+            check_text(line)
+        except ValueError as error:
+            raise UnitError(f"{place}: {error}") from error
+        if line.startswith("["):
+            if not line.endswith("]"):
+                raise UnitError(f"{place}: {line[:60]!r} has no closing bracket")
+            section = unit.sections.setdefault(line[1:-1], {})
+            continue
+        key, equals, value = (part.strip(WHITE_SPACE) for part in line.partition("="))
+        if section is None or not equals or not key:
+            why = "it is above the first [Section]" if section is None else "it is not NAME=value"
+            unit.ignored.append(f"{place}: systemd ignores {line[:60]!r}, because {why}")
+        elif value:
+            section.setdefault(key, []).append(Setting(key, value, place))
+        else:
+            for cleared in TIMES if key in TIMES else (key,):
+                section[cleared] = []
+
+
+def _lines(text: str) -> Iterator[tuple[int, str]]:
+    """Yield numbered lines without comments. A backslash at the end joins a line with the next."""
+    begun, first = "", 0
+    for number, line in enumerate(re.split("[\n\r]", text), 1):
+        if line.lstrip(WHITE_SPACE)[:1] in ("#", ";"):
+            continue
+        first = first or number
+        begun += line
+        if (len(begun) - len(begun.rstrip("\\"))) % 2:
+            begun = begun[:-1] + " "
+            continue
+        if whole := begun.strip(WHITE_SPACE):
+            yield first, whole
+        begun, first = "", 0
+    if whole := begun.strip(WHITE_SPACE):
+        yield first, whole
+
+
+# ---- Reads the values of systemd's settings: words, command lines and time spans.
+#
+# Source: systemd.syntax(7), systemd.service(5) and systemd.time(7).
+
+_ESCAPES: Final = {**dict(zip("abfnrtvs", "\a\b\f\n\r\t\v ", strict=True)), "\\": "\\", '"': '"', "'": "'"}
+
+
+def split_words(text: str) -> list[str]:
+    """Split a list into words, with quotes and escapes resolved. Raises UnitError, also for an unknown escape."""
+    words: list[str] = []
+    position = _after_space(text, 0)
+    while position < len(text):
+        word, position = _word(text, position, strict=True)
+        words.append(word)
+    return words
+
+
+def split_commands(text: str) -> list[list[str]]:
+    """Split command lines, which a `;` as a word of its own separates, into words. Unknown escapes stay as they are, as
+    in systemd. Raises UnitError."""
+    commands: list[list[str]] = [[]]
+    position = _after_space(text, 0)
+    while position < len(text):
+        if match := _SEMICOLON.match(text, position):
+            position = match.end()
+            if match[1]:
+                commands[-1].append(";")
+            else:
+                commands.append([])
+        else:
+            word, position = _word(text, position, strict=False)
+            commands[-1].append(word)
+    return [words for words in commands if words]
+
+
+_SEMICOLON: Final = re.compile(r"(\\?);(?:[ \t\n\r]+|$)")
+
+
+def _after_space(text: str, position: int) -> int:
+    return len(text) - len(text[position:].lstrip(WHITE_SPACE))
+
+
+def _word(text: str, position: int, *, strict: bool) -> tuple[str, int]:
+    """Return the word at a position, and where the next one begins."""
+    word = bytearray()  # because an escape can be a part of a character
+    quote: str = ""
+    while position < len(text):
+        char = text[position]
+        position += 1
+        if char == "\\":
+            escaped, position = _escape(text, position, strict=strict)
+            word += escaped
+        elif char == quote:
+            quote = ""
+        elif quote:
+            word += char.encode()
+        elif char in "\"'":
+            quote = char
+        elif char in WHITE_SPACE:
+            break
+        else:
+            word += char.encode()
+    if quote:
+        raise UnitError(f"an opening {quote} has no closing one: add it, or write \\{quote} for the character itself")
+    try:
+        return word.decode(), _after_space(text, position)
+    except UnicodeDecodeError:
+        raise UnitError("its escapes are not UTF-8 text") from None
+
+
+def _escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]:
+    """Return what the escape after a backslash means, and where the text continues."""
+    char = text[position : position + 1]
+    if char and char in _ESCAPES:
+        return _ESCAPES[char].encode(), position + 1
+    for lead, length, base, most in (
+        ("x", 2, 16, 255),
+        ("", 3, 8, 255),
+        ("u", 4, 16, 0x10FFFF),
+        ("U", 8, 16, 0x10FFFF),
+    ):
+        digits = text[position + len(lead) : position + len(lead) + length]
+        if text.startswith(lead, position) and re.fullmatch(rf"[0-9a-fA-F]{{{length}}}", digits):
+            try:
+                number = int(digits, base)
+                if 0 < number <= most:
+                    code = bytes([number]) if most == 0xFF else chr(number).encode()
+                    return code, position + len(lead) + length
+            except ValueError:  # such as \989 or half of a surrogate pair
+                continue
+    if strict:
+        raise UnitError(f"unknown escape \\{char}: write \\\\ for a backslash")
+    return f"\\{char}".encode(), position + len(char)
+
+
+def bare(text: str) -> str:
+    """Return a value if it has no quotes, which systemd only removes from commands and variables. Raises UnitError."""
+    if text[:1] in ('"', "'"):
+        raise UnitError("systemd takes the quotes as a part of the value: remove them")
+    return text
+
+
+def time_span(text: str) -> int:
+    """Return a time span such as `1h 30min` in ns. Numbers without a unit are seconds. Raises UnitError."""
+    rest, total = text.strip().removeprefix("+"), 0.0
+    if not rest:
+        raise UnitError("a time span is empty")
+    while rest:
+        match = _SPAN.match(rest)
+        if match is None or match[2] not in _UNITS:
+            raise UnitError(f"{text!r} is not a time span: write it like 90s, 5min or 1h 30min")
+        total += float(match[1]) * _UNITS[match[2]]
+        rest = rest[match.end() :].strip()
+    if total > 3650 * _UNITS["d"]:
+        raise UnitError(f"{text!r} is longer than ten years")
+    return round(total * 1_000_000_000)
+
+
+_SPAN: Final = re.compile(r"(\d+(?:\.\d+)?|\.\d+)(?![\d.])\s*([a-zA-Zµμ]*)", re.ASCII)
+_UNITS: Final = {
+    unit: seconds
+    for names, seconds in (
+        ("us usec µs μs", 1e-6),
+        ("ms msec", 1e-3),
+        ("s sec second seconds", 1.0),
+        ("m min minute minutes", 60.0),
+        ("h hr hour hours", 3600.0),
+        ("d day days", 86400.0),
+        ("w week weeks", 7 * 86400.0),
+        ("M month months", 2629800.0),
+        ("y year years", 31557600.0),
+    )
+    for unit in names.split()
+} | {"": 1.0}

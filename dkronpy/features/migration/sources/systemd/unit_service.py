@@ -1,0 +1,218 @@
+"""Reads systemd's services."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from pathlib import Path
+from typing import Any, Final
+
+from dkronpy.core.values.units import format_duration
+from dkronpy.features.migration.importer.changes import ChangeKind
+from dkronpy.features.migration.importer.lines import read_lines
+from dkronpy.features.migration.importer.mapped import JobDraft, argument_list, shell_line
+from dkronpy.features.migration.sources.systemd.unit_commands import (
+    VARIABLE,
+    Command,
+    Specifiers,
+    commands_of,
+    splits_alike,
+)
+from dkronpy.features.migration.sources.systemd.unit_files import Unit, UnitError, bare, split_words, time_span
+from dkronpy.util.files.text import FormatError
+
+# ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
+
+_LINE: Final = re.compile(
+    r"""[ \t]*(?:[\#;].*|([A-Za-z_][A-Za-z0-9_]*)=(?:([\w@%+=:,./-]*)|'([^']*)'|"([^"$`\\]*)")[ \t]*)?""", re.ASCII
+)
+"""A comment, or a line that means the same to systemd and to a shell."""
+_COMMENT: Final = re.compile(r"^[ \t]*;", re.MULTILINE)
+"""The start of a comment that a shell doesn't know."""
+
+
+def _reading(path: str, text: str, *, optional: bool) -> str:
+    """Return a shell's line that reads the file with this text."""
+    place = shlex.quote(path)
+    line = f"""eval "$(sed '/^[[:blank:]]*;/d' {place} || echo exit 1)\"""" if _COMMENT.search(text) else f". {place}"
+    return f"[ ! -r {place} ] || {line}" if optional else line
+
+
+def _text(service: Unit, path: str) -> str:
+    """Return the text of a file on the service's machine; empty if it can't be read here. Raises UnitError."""
+    try:
+        return read_lines(service.machine.file(service.machine.here(path)))
+    except OSError:
+        return ""
+    except FormatError as error:
+        raise UnitError(f"{path}: {error}") from error
+
+
+def variables(text: str, path: Path) -> dict[str, str]:
+    """Return the variables of a file. Raises UnitError if a shell would read it differently than systemd."""
+    variables: dict[str, str] = {}
+    for number, line in enumerate(text.split("\n"), 1):
+        match = _LINE.fullmatch(line)
+        if match is None:
+            fix = "write NAME='value', which systemd and a shell read alike"
+            raise UnitError(f"{path}, line {number}: jobs read this file with a shell: {fix}")
+        if match[1]:
+            variables[match[1]] = match[2] or match[3] or match[4] or ""
+    return variables
+
+
+# ---- Turns systemd's services into configurations of the `shell` executor.
+#
+# Source: systemd.service(5) and systemd.exec(5).
+
+_KNOWN: Final = frozenset(
+    {
+        *("Type", "Environment", "EnvironmentFile", "User", "Group", "WorkingDirectory"),
+        *("TimeoutStartSec", "TimeoutSec", "RuntimeMaxSec", "MemoryMax", "TimeoutStopSec"),
+    }
+)
+"""The settings that have an equivalent, besides those with commands."""
+_HARMLESS: Final = frozenset({"Description", "Documentation", "SourcePath"})
+"""Settings that are only information for people."""
+
+
+def add_service(draft: JobDraft, service: Unit) -> None:
+    """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
+    expand = Specifiers(service)
+    before: list[str] = []
+    if folder := service.last("Service", "WorkingDirectory").read(lambda text: bare(expand(text))):
+        optional, path = folder.startswith("-"), folder.removeprefix("-")
+        place = '"$HOME"' if path == "~" else shlex.quote(path)
+        before.append(f"cd {place} || {'true' if optional else 'exit 200'}")
+    env = _environment(draft, service, expand)
+    reading, from_files = _environment_files(draft, service, expand)
+    commands = _commands(service, expand, env, from_files)
+    if not service.all("Service", "ExecStart") or not commands:
+        raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
+    for word in (word for command in commands for word in command.dropped):
+        draft.note(
+            ChangeKind.MEANING,
+            f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job",
+        )
+    if reading:
+        before.append("set -a")  # exports what the files set
+    *first, final = commands
+    for command in first:  # each may write the files for the next
+        before += [*reading, f"{command.line} || {'true' if command.optional else 'exit'}"]
+    before += reading
+    if final.plain and not first and not final.optional:
+        config = argument_list(shlex.split(final.line), env, before=before)
+    else:
+        config = shell_line(f"{final.line} || true" if final.optional else final.line, env, before=before)
+    if account := _account(draft, service, expand):
+        config["su"] = account
+    for marks in sorted({command.privileged for command in commands if command.privileged}):
+        text = f"'{marks}' before a command disabled some of the unit's settings for it; here they all apply"
+        draft.note(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
+    config["clean_env"] = "true"
+    _limits(draft, service, config)
+    draft.document |= {"executor": "shell", "executor_config": config}
+    if any(command.optional for command in first):  # release 0.1 wrote the same in another way
+        command = config["command"].replace(" || true\n", " || true || exit\n")
+        draft.former_config = {**config, "command": command}
+    report_left_out(draft, service, "Service", _KNOWN.union(_in_order(service)))
+
+
+def _account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
+    """Return the user, and the group if the service names one; empty for the agent's."""
+    user, group = (service.last("Service", key).read(lambda text: bare(expand(text))) for key in ("User", "Group"))
+    if not user and service.owner:
+        user = service.owner.name
+    if not user:
+        usual = "the user who owns it" if service.path.match("systemd/user/*") else "systemd's user, usually root"
+        ran = f"it ran as {usual}{f' with the group {group}' if group else ''}"
+        draft.note(ChangeKind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
+        return ""
+    return f"{user}:{group}" if group else user
+
+
+def _environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str, str]:
+    """Return the variables of `Environment=`."""
+    env: dict[str, str] = {}
+    for setting in service.all("Service", "Environment"):
+        ignored: list[str] = []
+        for word in setting.read(lambda text: [*map(expand, split_words(text))]):
+            name, equals, value = word.partition("=")
+            if equals and VARIABLE.fullmatch(name):
+                env[name] = value
+            else:
+                ignored.append(word)
+        if ignored:
+            why = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
+            draft.note(ChangeKind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {why}")
+    return env
+
+
+def _environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
+    """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
+    lines: list[str] = []
+    known: dict[str, str] = {}
+    for setting in service.all("Service", "EnvironmentFile"):
+        name = setting.read(expand)
+        shown = f"EnvironmentFile={name}"
+        path = name.removeprefix("-")  # which makes the file optional
+        if path.startswith("/") and not re.search(r"[*?\[]", path):
+            text = _text(service, path)
+            lines.append(_reading(path, text, optional=name != path))
+            known |= variables(text, service.machine.here(path))
+            draft.note(ChangeKind.MEANING, f"{shown}: each run reads it on its node with a shell, as the job's user")
+        else:
+            draft.note(ChangeKind.LEFT_OUT, f"{shown} is not imported: name one file by its whole path")
+    return lines, known
+
+
+def _commands(service: Unit, expand: Specifiers, env: dict[str, str], from_files: dict[str, str]) -> list[Command]:
+    """Return the service's commands in order."""
+    known = {name: value for name, value in env.items() if name not in from_files}
+    split = [name for name, value in from_files.items() if not splits_alike(value)]
+    commands: list[Command] = []
+    for setting in (setting for key in _in_order(service) for setting in service.all("Service", key)):
+        if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
+            why = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
+            raise UnitError(f"{setting.place}: {why}: write the arguments here")
+        commands += setting.read(lambda text: commands_of(text, expand, known))
+    return commands
+
+
+def _in_order(service: Unit) -> tuple[str, ...]:
+    """Return the settings with the commands of a run. Only with Type=oneshot, ExecStartPost waits for the others."""
+    after = ("ExecStartPost",) if service.last("Service", "Type").text == "oneshot" else ()
+    return ("ExecStartPre", "ExecStart", *after)
+
+
+def _limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
+    kind = service.last("Service", "Type", "simple").text
+    if kind not in ("simple", "exec", "oneshot", "idle"):
+        draft.note(
+            ChangeKind.MEANING, f"Type={kind}: here the run ends with its command, even if other processes continue"
+        )
+    start, stop = (
+        service.last("Service", key) if service.all("Service", key) else service.last("Service", "TimeoutSec")
+        for key in ("TimeoutStartSec", "TimeoutStopSec")
+    )
+    limits = [service.last("Service", "RuntimeMaxSec"), *([start] if kind == "oneshot" else [])]
+    spans = [setting.read(time_span) for setting in limits if setting.text not in ("", "infinity")]
+    if spans := [span for span in spans if span]:
+        config["timeout"] = format_duration(min(spans))
+    config["kill_grace"] = format_duration(stop.read(time_span)) if stop.text not in ("", "infinity") else "1m30s"
+    memory = service.last("Service", "MemoryMax").text
+    if match := re.fullmatch(r"(\d+)([KMGT]?)", memory, re.ASCII):
+        config["mem_limit"] = f"{match[1]}{match[2]}B"
+    elif memory not in ("", "infinity"):
+        draft.note(ChangeKind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes")
+
+
+def report_left_out(draft: JobDraft, unit: Unit, section: str, known: frozenset[str]) -> None:
+    """Report the unit's settings that have no equivalent; those in `section` have one if they are in `known`."""
+    for name, settings in ((section, unit.sections.get(section, {})), ("Unit", unit.sections.get("Unit", {}))):
+        for key, found in settings.items():
+            if key not in known and key not in _HARMLESS and found and not key.startswith("X-"):
+                values = " ".join(setting.text for setting in found)
+                draft.note(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
+    for text in unit.ignored:
+        draft.note(ChangeKind.LEFT_OUT, text)

@@ -1,0 +1,1 @@
+"""Writes moves and comparisons to the store."""

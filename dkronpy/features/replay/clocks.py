@@ -1,0 +1,70 @@
+"""Takes back the differences that the servers' time zone or a wrong clock may explain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Reason
+from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.features.replay.findings import Deviation, Findings, Gap, Topic
+from dkronpy.features.replay.recording import Recording
+
+_FAR_ZONES: Final = ("UTC", "Pacific/Chatham")
+"""Two zones whose clocks differ in the day, the hour and the minute."""
+_UNSETTLED: Final = 600 * SECOND
+"""For how long (ns) before and after a wrong clock the recorded times may not say what happened first."""
+
+# ---- An unknown time zone of the servers, which is that of the jobs that name none.
+
+
+def excuse_zones(recording: Recording, findings: Findings) -> None:
+    depends: dict[tuple[str, int, int], bool] = {}
+
+    def explains(deviation: Deviation) -> bool:
+        job = recording.jobs[deviation.job].in_force(deviation.at)
+        if job.timezone or deviation.topic not in (Topic.FIRE, Topic.OUTCOME):
+            return False
+        key = (job.name, job.since, deviation.at // DAY)
+        if key not in depends:
+            depends[key] = _depends_on_zone(job, deviation.at)
+        return depends[key] or Reason.EXCLUDED in deviation.recorded or Reason.EXCLUDED in deviation.replayed
+
+    findings.excuse(Gap.ZONE, explains)
+
+
+def _depends_on_zone(job: Job, at: int) -> bool:
+    """Whether the job's fires in the weeks around a time (ns) depend on its time zone."""
+    one, other = (readable_schedule(replace(job, timezone=zone)) for zone in _FAR_ZONES)
+    hours = range(at - 8 * DAY, at + 8 * DAY, DAY // 24)
+    return one is not None and other is not None and any(one.next(hour) != other.next(hour) for hour in hours)
+
+
+# ---- A leader's clock that was ahead and was set back. The record then has two sets of events for the same times.
+
+
+def excuse_clocks(recording: Recording, findings: Findings) -> None:
+    if findings.deviations:
+        spans = {(low // _UNSETTLED - 1, high // _UNSETTLED + 1) for low, high in _repeated(recording)}
+        findings.excuse(Gap.CLOCK, lambda each: any(low <= each.at // _UNSETTLED <= high for low, high in spans))
+
+
+def _repeated(recording: Recording) -> Iterator[tuple[int, int]]:
+    """Yield the spans (ns) by which executions started before they were ordered, or ended before they started. A node
+    that is still behind doesn't count, because then it is the node's clock that is wrong."""
+    executions = (each for record in recording.jobs.values() for run in record.runs for each in run.executions)
+    right: set[str] = set()
+    for each in sorted(executions, key=lambda each: -(each.started or 0)):
+        if each.started is None:
+            return
+        if each.started >= each.decided - TOLERANCE:
+            right.add(each.node)
+        elif each.node in right:
+            yield each.started, each.decided
+        if each.finished is not None and each.finished < each.started - TOLERANCE:
+            yield each.finished, each.started

@@ -1,0 +1,63 @@
+"""Writes output to a file on the server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import uuid
+from contextlib import suppress
+from pathlib import Path
+from urllib.parse import quote
+
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.options.processors import Files
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.reports.processors.result import Result
+from dkronpy.runner.spool import sync_directory
+from dkronpy.util.threads import Threads
+
+
+async def write_to_file(options: Files, result: Result) -> str:
+    """Return the file's path, which replaces the output. The file appears once it is complete and durable. Raises
+    NotSent and HistoryError."""
+    path = Path(options.log_dir, file_name(result.execution))
+    draft = path.with_name(f".{uuid.uuid4().hex}.tmp")
+    thread = Threads(f"the directory {path.parent}")  # a single one: the draft is removed after any step that hangs
+    try:
+        await thread.run(_create, draft)
+        async for piece in result.output():
+            await thread.run(_append, draft, piece)
+        await thread.run(_publish, draft, path)
+    except OSError as error:
+        reason = f"can't write {path}: {error.strerror}; the agent's user needs access to this directory"
+        raise NotSent(reason) from None
+    finally:
+        await asyncio.wait([asyncio.wrap_future(thread.start(_remove, draft))], timeout=1)
+    return str(path)
+
+
+def file_name(execution: Execution) -> str:
+    """Return a name that no other execution has. Separators in the node's name are encoded."""
+    return f"{execution.job}-{quote(execution.id, safe='')}.log"
+
+
+def _create(draft: Path) -> None:
+    draft.parent.mkdir(parents=True, exist_ok=True)
+    draft.touch(exist_ok=False)
+
+
+def _append(draft: Path, piece: bytes) -> None:
+    with draft.open("ab") as file:
+        file.write(piece)
+
+
+def _publish(draft: Path, path: Path) -> None:
+    with draft.open("ab") as file:
+        os.fsync(file.fileno())
+    draft.replace(path)
+    sync_directory(path.parent)
+
+
+def _remove(draft: Path) -> None:
+    with suppress(OSError):  # it is published, or an earlier step has failed for the same reason
+        draft.unlink()

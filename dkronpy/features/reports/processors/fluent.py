@@ -1,0 +1,78 @@
+"""Sends output to Fluentd or Fluent Bit by the forward protocol, and waits for the acknowledgement.
+
+https://github.com/fluent/fluentd/wiki/Forward-Protocol-Specification-v1"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import struct
+import uuid
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.reports.processors.result import Result
+from dkronpy.util.net.hosts import join_host_port
+
+PORT: Final = 24224
+TIMEOUT: Final = 30.0
+"""Seconds to connect, or until a record is acknowledged."""
+_LONGEST: Final = 1 << 20
+"""Characters in one record. Fluent Bit rejects records of more than 6 MB."""
+_ANSWER: Final = 4096
+"""The most bytes of an acknowledgement."""
+_EVENT_TIME: Final = 0
+"""The type of msgpack extension that stands for a time."""
+
+
+async def send_to_fluent(result: Result, environ: Mapping[str, str] = os.environ) -> str:
+    """Return what replaces the output. Raises NotSent."""
+    host, port = environ.get("FLUENTBIT_HOST", ""), environ.get("FLUENTBIT_PORT", "") or str(PORT)
+    if not host or not port.isdecimal():
+        raise NotSent("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
+    where = f"Fluentd at {join_host_port(host, port)}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"
+    try:
+        async with asyncio.timeout(TIMEOUT):
+            reader, writer = await asyncio.open_connection(host, int(port))
+        try:
+            async for text in result.text(_LONGEST):
+                async with asyncio.timeout(TIMEOUT):
+                    await _send(reader, writer, environ.get("FLUENTBIT_TAG", "") or "dkron", result.execution, text)
+        finally:
+            writer.close()
+    except TimeoutError:
+        raise NotSent(f"{where} does not answer") from None
+    except (OSError, OverflowError, msgspec.DecodeError) as error:
+        raise NotSent(f"{where} does not take the output: {error}") from None
+    return "Output sent to Fluent"
+
+
+async def _send(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, tag: str, execution: Execution, text: str
+) -> None:
+    """Send a record, and wait until it is acknowledged. Raises OSError and msgspec.DecodeError."""
+    seconds, ns = divmod(execution.finished or execution.group, SECOND)
+    time = msgspec.msgpack.Ext(_EVENT_TIME, struct.pack(">II", seconds, ns))
+    record = {
+        "host": execution.node,
+        "job_name": execution.job,
+        "execution": execution.id,
+        "success": execution.success,
+        "message": text,
+    }
+    chunk = uuid.uuid4().hex
+    writer.write(msgspec.msgpack.encode([tag, [[time, record]], {"chunk": chunk, "size": 1}]))
+    await writer.drain()
+    answer = b""
+    while not answer.endswith(chunk.encode()):
+        data = await reader.read(_ANSWER)
+        answer += data
+        if not data or len(answer) > _ANSWER:
+            raise ConnectionError("it closed the connection or answered something else than an acknowledgement")
+    if msgspec.msgpack.decode(answer, type=dict[str, str]).get("ack") != chunk:
+        raise ConnectionError("it acknowledged another record")

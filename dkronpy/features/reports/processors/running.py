@@ -1,0 +1,171 @@
+"""Runs the processors of a job."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import tempfile
+from collections.abc import Callable
+from datetime import UTC, datetime
+from functools import partial
+
+from dkronpy.cluster.config import Settings
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.options.processors import (
+    Elasticsearch,
+    Email,
+    Files,
+    Fluent,
+    FromPackage,
+    Log,
+    Processor,
+    Slack,
+    Syslog,
+    read,
+)
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.alerts.messages.mail import Mailer
+from dkronpy.features.reports.processors.elasticsearch import store_document
+from dkronpy.features.reports.processors.email import send_mail
+from dkronpy.features.reports.processors.files import write_to_file
+from dkronpy.features.reports.processors.fluent import send_to_fluent
+from dkronpy.features.reports.processors.log import write_to_log
+from dkronpy.features.reports.processors.result import LongOutputs, Result
+from dkronpy.features.reports.processors.slack import send_to_slack
+from dkronpy.features.reports.processors.syslog import send_to_syslog
+from dkronpy.features.reports.receivers import ReportSender
+from dkronpy.plugins import Failed
+from dkronpy.plugins.contract import Task
+from dkronpy.plugins.process import work
+from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.util.plain_text import one_line
+
+log = logging.getLogger(__name__)
+
+# ---- Hands an execution and its output to the processor of a package.
+
+_LONGEST = 500
+"""The most characters of an error."""
+
+
+async def hand_to_package(processor: FromPackage, result: Result) -> str:
+    """Return what replaces the output, or an empty text. Raises NotSent and HistoryError."""
+    execution = result.execution
+    subject = {
+        "job": execution.job,
+        "run_id": execution.id,
+        "node": execution.node,
+        "attempt": execution.attempt,
+        "success": execution.success,
+        "state": execution.state,
+        "exit_code": execution.exit_code,
+        "error": execution.error,
+        "started_at": _time(execution.started),
+        "finished_at": _time(execution.finished),
+    }
+    try:
+        with await asyncio.to_thread(tempfile.TemporaryFile, dir=result.settings.data_dir) as file:
+            async for piece in result.output():
+                await asyncio.to_thread(file.write, piece)
+            file.seek(0)
+            task = Task("processor", processor.name, processor.options, subject, processor.timeout, file.fileno())
+            return await work(task, file)
+    except Failed as error:
+        raise NotSent(one_line(str(error), _LONGEST)) from None
+    except OSError as error:
+        raise NotSent(f"the output can't be handed over: {error}") from None
+
+
+def _time(ns: int | None) -> datetime | None:
+    return None if ns is None else datetime.fromtimestamp(ns / SECOND, UTC)
+
+
+# ---- Runs a job's processors on an execution. Then the history forgets the output, if the job wants that.
+
+
+class Processors:
+    """`settings` returns the server's settings, `sender` the sender of a processor, and `wanted` whether an
+    execution's processors have yet to run."""
+
+    def __init__(
+        self,
+        history: History,
+        settings: Callable[[], Settings],
+        sender: Callable[[str], ReportSender],
+        wanted: Callable[[Key], bool],
+    ) -> None:
+        self._history = history
+        self._settings = settings
+        self._sender = sender
+        self._long_outputs = LongOutputs(history, settings().data_dir, wanted)
+        self.output_coming = self._long_outputs.keep
+        """Must be called with all output before the history writes it."""
+        self._mailer = Mailer()
+        self._warned: dict[tuple[str, str], int] = {}
+        """The revision of each job for which the log has a processor's problems."""
+
+    def close(self) -> None:
+        """Delete the outputs that are left."""
+        self._long_outputs.close()
+
+    async def run(self, job: Job, execution: Execution) -> None:
+        """Run all processors of an execution whose output is in the history. If one of them fails for good, the output
+        stays there."""
+        result = Result(job, execution, self._history, self._settings(), self._long_outputs)
+        notes = await asyncio.gather(*(self._run(name, result) for name in job.processors))
+        self._long_outputs.forget(execution.key)
+        if any(notes) and None not in notes:
+            text = "\n".join(filter(None, notes)).encode()
+            try:
+                await self._history.replace_output(*execution.key, text, size=execution.output_size)
+            except HistoryError as error:
+                log.warning("the history keeps the output: %s", error, extra=result.fields)
+
+    async def _run(self, name: str, result: Result) -> str | None:
+        """Run one processor. Return the text that replaces the output, "" if it may stay, or None after a failure."""
+        processor, problems = read(name, result.job.processors[name])
+        job = result.job
+        if problems and self._warned.get((job.name, name)) != job.since:
+            self._warned[job.name, name] = job.since
+            for field, problem in problems:
+                log.warning("%s: %s", field, problem, extra=result.fields)
+        if processor is None:
+            return None
+        if isinstance(processor, Email | Slack) and result.execution.success and not processor.on_success:
+            return ""
+
+        async def load() -> Result:
+            return result
+
+        # Each processor limits its own steps: a long output takes its time.
+        send = partial(self._process, processor)
+        return await self._sender(name).deliver(result.execution, load, send, timeout=None)
+
+    async def _process(self, processor: Processor, result: Result) -> str:
+        """Raises NotSent."""
+        try:
+            match processor:
+                case Email():
+                    await send_mail(processor, result, self._mailer)
+                    return ""
+                case Slack():
+                    await send_to_slack(processor, result)
+                    return ""
+                case Log():
+                    note = await write_to_log(result)
+                case Files():
+                    note = await write_to_file(processor, result)
+                case Syslog():
+                    note = await send_to_syslog(processor, result)
+                case Fluent():
+                    note = await send_to_fluent(result)
+                case Elasticsearch():
+                    note = await store_document(processor, result)
+                case FromPackage():
+                    note = await hand_to_package(processor, result)
+        except HistoryError as error:
+            raise NotSent(f"the output can't be read: {error}") from None
+        return "" if processor.forward else note

@@ -1,0 +1,96 @@
+"""Sends output to a syslog daemon, one message for each line, in the form that Dkron's library uses (RFC 3164)."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import time
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+from dkronpy.core.options.processors import Syslog
+from dkronpy.features.alerts.messages.http import NotSent
+from dkronpy.features.reports.processors.result import TURN, Result, lines
+
+LOCAL: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")
+"""Where the machine's own daemon may listen."""
+_PRIORITY: Final = 9 << 3 | 6
+"""The facility cron, the severity informational."""
+_TAG: Final = "[dkron]"
+"""As in Dkron, so that filters for its output go on working."""
+_TIMEOUT: Final = 30.0
+"""Seconds until the daemon must have taken the next lines."""
+
+
+async def send_to_syslog(options: Syslog, result: Result) -> str:
+    """Return what replaces the output. Raises NotSent."""
+    where = options.address or "the syslog daemon of this server"
+    try:
+        async with asyncio.timeout(_TIMEOUT):
+            connection = await connected(options.address)
+        with connection:
+            header = local_header if connection.family == socket.AF_UNIX else _remote_header
+            async for text in result.text(TURN):
+                async with asyncio.timeout(_TIMEOUT):
+                    await send(connection, f"{header()}{result.job.name}: ", lines(text, TURN))
+                await asyncio.sleep(0)
+    except OSError as error:  # includes TimeoutError
+        raise NotSent(f"can't reach {where}: {error.strerror or 'it does not answer'}") from None
+    return "Output in syslog"
+
+
+async def connected(address: str) -> socket.socket:
+    """Return a connection to a daemon, by default the machine's own. Raises OSError."""
+    if address and not address.startswith("/"):
+        parts = urlsplit(address)
+        kind = socket.SOCK_STREAM if parts.scheme == "tcp" else socket.SOCK_DGRAM
+        addresses = await asyncio.get_running_loop().getaddrinfo(parts.hostname, parts.port, type=kind)
+        ways = [(family, kind, place) for family, *_, place in addresses]
+    else:
+        paths = [address] if address else LOCAL
+        ways = [(socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
+    failure: OSError | None = None
+    for way in ways:
+        try:
+            return await _connect(*way)
+        except OSError as error:
+            failure = failure or error
+    assert failure is not None, "there is at least one way"
+    raise failure
+
+
+async def _connect(family: int, kind: int, place: str | tuple[Any, ...]) -> socket.socket:
+    connection = socket.socket(family, kind)
+    connection.setblocking(False)
+    try:
+        await asyncio.get_running_loop().sock_connect(connection, place)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+async def send(connection: socket.socket, header: str, messages: Sequence[str]) -> None:
+    """Send each message with this header. Raises OSError."""
+    loop = asyncio.get_running_loop()
+    data = [f"{header}{message}\n".encode() for message in messages]
+    for part in [b"".join(data)] if connection.type == socket.SOCK_STREAM else data:
+        await loop.sock_sendall(connection, part)
+
+
+def local_header(priority: int = _PRIORITY, tag: str = _TAG) -> str:
+    """Return the header that daemons expect on their own socket."""
+    now = time.localtime()
+    return f"<{priority}>{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)} {_sender(tag)}"
+
+
+def _remote_header() -> str:
+    now = datetime.now().astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
+    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_sender(_TAG)}"
+
+
+def _sender(tag: str) -> str:
+    return f"{tag}[{os.getpid()}]: "

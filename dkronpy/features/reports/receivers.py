@@ -1,0 +1,247 @@
+"""Sends reports by mail and web hook."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import re
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from email.message import EmailMessage
+from typing import Final, TypeVar
+from urllib.parse import quote, urlencode, urlsplit
+
+from dkronpy.cluster.config import Settings
+from dkronpy.cluster.config.go_template import parse
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.features.alerts.messages.http import NotSent, Undeliverable
+from dkronpy.features.alerts.messages.http import send as request
+from dkronpy.features.alerts.messages.mail import Mailer, addresses, envelope, sender_of, server_of
+from dkronpy.features.alerts.messages.markup import for_slack, without_mentions
+from dkronpy.features.reports.report import Report
+from dkronpy.util.plain_text import plain
+
+log = logging.getLogger(__name__)
+
+# ---- Delivers reports to one receiver without letting it hold up anything else.
+
+PLACES: Final = 10
+"""Deliveries at a time."""
+MAX_WAITING: Final = 10_000
+"""Reports that may wait for one receiver, at 5 kB each. Further ones are given up at once."""
+TIMEOUT: Final = 30.0
+"""Seconds for one attempt, except by mail, which limits each of its steps."""
+WAITS: Final = (1.0, 5.0, 30.0)
+"""Seconds between attempts."""
+LOG_EVERY: Final = 60.0
+"""Seconds between log lines about reports to the same receiver that were given up."""
+
+Content = TypeVar("Content")
+Answer = TypeVar("Answer")
+
+
+class ReportSender:
+    """The reports for one receiver. `count` is called with `delivered` or `given_up` for each of them."""
+
+    def __init__(self, receiver: str, count: Callable[[str], None]) -> None:
+        self._receiver = receiver
+        self._count = count
+        self._places = asyncio.Semaphore(PLACES)
+        self._waiting = 0
+        self._unlogged = 0
+        self._logged = float("-inf")
+        """When (on the loop's clock) the last line was logged."""
+
+    async def deliver(
+        self,
+        execution: Execution,
+        load: Callable[[], Awaitable[Content]],
+        send: Callable[[Content], Awaitable[Answer]],
+        timeout: float | None = TIMEOUT,
+    ) -> Answer | None:
+        """Load what there is to send, and send it. Repeat that a few times if `send` raises NotSent or takes too long.
+        Return its answer, or None if the report was given up."""
+        if self._waiting >= MAX_WAITING:
+            self._give_up(execution, f"{MAX_WAITING} others are waiting")
+            return None
+        self._waiting += 1
+        try:
+            for wait in (0.0, *WAITS):
+                await asyncio.sleep(wait)
+                async with self._places:
+                    try:
+                        content = await load()
+                        async with asyncio.timeout(timeout):
+                            answer = await send(content)
+                    except Undeliverable as error:
+                        reason = str(error)
+                        break
+                    except NotSent as error:
+                        reason = str(error)
+                    except TimeoutError:
+                        reason = f"it took more than {timeout:.0f} seconds"
+                    except Exception as error:  # the leader must go on
+                        log.exception("a report to %s failed", self._receiver)
+                        reason = f"unexpected {type(error).__name__}"
+                    else:
+                        self._count("delivered")
+                        return answer
+            self._give_up(execution, reason)
+            return None
+        finally:
+            self._waiting -= 1
+
+    def _give_up(self, execution: Execution, reason: str) -> None:
+        """Count a report that was given up, and log it unless that happened a short time ago."""
+        self._count("given_up")
+        now = asyncio.get_running_loop().time()
+        if now < self._logged + LOG_EVERY:
+            self._unlogged += 1
+            return
+        others = f" (and {self._unlogged} others before)" if self._unlogged else ""
+        log.error(
+            "gave up a report to %s%s: %s",
+            self._receiver,
+            others,
+            reason,
+            extra={"job": execution.job, "execution": execution.id},
+        )
+        self._logged, self._unlogged = now, 0
+
+
+# ---- Writes the mail about an execution, with Dkron's subject and text.
+
+
+def mail_id(report: Report) -> str:
+    """Return an id that is the same whenever this report is sent."""
+    execution = report.execution
+    return f"{execution.job}/{execution.id}/{execution.state}"
+
+
+def compose(report: Report, settings: Settings, sender: str, receivers: Sequence[str]) -> EmailMessage:
+    """Return the mail. Raises NotSent if an address is invalid."""
+    execution = report.execution
+    result = "Success" if execution.success else "Failed"
+    subject = f"{settings.mail_subject_prefix}{result} {execution.job} execution report"
+    mail = envelope(mail_id(report), subject, sender, receivers, execution.finished or 0)
+    text = parse(settings.mail_payload or "{{.Output}}").render(report.value, plain)
+    mail.set_content(text, cte="quoted-printable")
+    return mail
+
+
+# ---- Writes the payload of a web hook. Values are escaped as the payload needs it, so that they stay text.
+
+_FORM: Final = "application/x-www-form-urlencoded"
+_JSON: Final = "application/json"
+_SLACK: Final = "hooks.slack.com"
+_BEGINS_JSON: Final = r"\s*(\{(?!\{)|\[)"
+
+
+def render(template: str, headers: Mapping[str, str], url: str, report: Report) -> tuple[bytes, Mapping[str, str]]:
+    """Return the body and the headers. Without a Content-Type, JSON and Slack's forms (`payload={…}`) get theirs."""
+    given = next((value for name, value in headers.items() if name.lower() == "content-type"), "").lower()
+    form = _FORM in given or (not given and template.startswith("payload="))
+    has_json = "json" in given or re.search(f"={_BEGINS_JSON}" if form else rf"\A{_BEGINS_JSON}", template) is not None
+    steps = [for_slack] * (urlsplit(url).hostname == _SLACK) + [without_mentions]
+    steps += [_in_json] * has_json + [_in_form] * form
+    if not given and (form or has_json):
+        headers = {**headers, "Content-Type": _FORM if form else _JSON}
+
+    def escaped(value: str) -> str:
+        for step in steps:
+            value = step(value)
+        return value
+
+    return parse(template).render(report.value, escaped).encode(), headers
+
+
+def _in_json(value: str) -> str:
+    """Return the value as it stands between the quotes of a JSON text."""
+    return json.dumps(value, ensure_ascii=False)[1:-1]
+
+
+def _in_form(value: str) -> str:
+    return quote(value, safe=" ")
+
+
+# ---- Sends reports to the receivers in the server's settings: the job's owner by mail, a web hook, and Cronitor.
+
+MAIL: Final = "mail"
+WEB_HOOK: Final = "webhook"
+CRONITOR: Final = "cronitor"
+_MESSAGE: Final = 300
+"""The most characters of a message to Cronitor."""
+
+
+def told_at_start(settings: Settings) -> Iterator[str]:
+    """Yield the receivers of a report on an execution that has started."""
+    if settings.pre_webhook_endpoint and settings.pre_webhook_payload:
+        yield WEB_HOOK
+    if settings.cronitor_endpoint:
+        yield CRONITOR
+
+
+def told_at_end(settings: Settings, job: Job) -> Iterator[str]:
+    """Yield the receivers of a report on an execution that has ended. A job that says itself who is told gets no such
+    mail, and the probe of a drill gets no report."""
+    if job.name == PROBE:
+        return
+    if settings.mail_host and job.owner_email and job.notify.to is None:
+        yield MAIL
+    if settings.webhook_endpoint and settings.webhook_payload:
+        yield WEB_HOOK
+    if settings.cronitor_endpoint:
+        yield CRONITOR
+
+
+class Receivers:
+    """Sends reports, and remembers which of several mail addresses have received theirs."""
+
+    def __init__(self) -> None:
+        self._mailer = Mailer()
+
+    async def send(self, receiver: str, report: Report, job: Job, settings: Settings) -> None:
+        """Report to one receiver that an execution has started or ended. Do nothing if the settings no longer name the
+        receiver. Raises NotSent."""
+        ended = report.execution.state.final
+        if receiver not in (told_at_end(settings, job) if ended else told_at_start(settings)):
+            return
+        if receiver == MAIL:
+            receivers = addresses(job.owner_email)
+            mail = compose(report, settings, sender_of(None, settings), receivers)
+            await self._mailer.send(mail_id(report), mail, server_of(None, settings), receivers, settings)
+        elif receiver == CRONITOR:
+            url = _cronitor_url(settings.cronitor_endpoint, report)
+            await request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
+        elif ended:
+            hook = settings.webhook_endpoint, settings.webhook_payload, settings.webhook_headers
+            await _call("webhook-endpoint", *hook, report)
+        else:
+            hook = settings.pre_webhook_endpoint, settings.pre_webhook_payload, settings.pre_webhook_headers
+            await _call("pre-webhook-endpoint", *hook, report)
+
+
+async def _call(setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: Report) -> None:
+    body, headers = render(payload, dict(given), url, report)
+    await request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
+
+
+def _cronitor_url(endpoint: str, report: Report) -> str:
+    """Return the address that tells Cronitor about the execution. All attempts on a node are one series."""
+    execution = report.execution
+    if not execution.state.final:
+        state, message = "run", "started"
+    elif execution.success:
+        state, message = "complete", "succeeded"
+    else:
+        state, message = "fail", execution.error or f"failed with exit code {execution.exit_code}"
+    node = execution.retry_of or execution.node
+    query = {
+        "host": execution.node,
+        "message": message[:_MESSAGE],
+        "series": f"{execution.group}-{node}",
+        "state": state,
+    }
+    return f"{endpoint.rstrip('/')}/{quote(execution.job, safe='')}?{urlencode(query)}"

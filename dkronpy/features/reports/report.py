@@ -1,0 +1,79 @@
+"""What a report says about an execution, in the words of Dkron's templates."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from dkronpy.cluster.config.go_template import GoTime
+from dkronpy.core.model.runs.execution import Execution
+
+MAX_LISTED: Final = 100
+"""Executions of the run that the text of a report lists."""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """A report on one execution."""
+
+    execution: Execution
+    output: str = ""
+    group: Sequence[Execution] = ()
+    """All executions of the run that have ended so far."""
+    node: str = ""
+    """The server that sends the report."""
+
+    def value(self, field: str) -> str | GoTime:
+        """Return the value of a template's field."""
+        execution = self.execution
+        match field:
+            case "Report":
+                return self._text()
+            case "JobName":
+                return execution.job
+            case "ReportingNode":
+                return self.node
+            case "StartTime":
+                return GoTime(execution.started)
+            case "FinishedAt":
+                return GoTime(execution.finished)
+            case "Success":
+                return _success(execution)
+            case "NodeName":
+                return execution.node
+            case "Output":
+                return self._output()
+            case _:
+                raise KeyError(field)
+
+    def _output(self) -> str:
+        """Return the output. As in Dkron, its first line says why the execution failed."""
+        execution = self.execution
+        if execution.success or not execution.state.final:
+            return self.output
+        ended = execution.state.value if execution.exit_code is None else f"exit status {execution.exit_code}"
+        return f"{execution.error or ended}\n{self.output}"
+
+    def _text(self) -> str:
+        execution = self.execution
+        lines = [
+            f"Executed: {execution.job}",
+            f"Reporting node: {self.node}",
+            f"Start time: {GoTime(execution.started)}",
+            f"End time: {GoTime(execution.finished)}",
+            f"Success: {_success(execution)}",
+            f"Node: {execution.node}",
+            f"Output: {self._output()}",
+            f"Execution group: {execution.group}",
+        ]
+        for one in self.group[:MAX_LISTED]:
+            times = f"[Start]: {GoTime(one.started)} [End]: {GoTime(one.finished)}"
+            lines.append(f"\t[Node]: {one.node} {times} [Success]: {_success(one)}")
+        if len(self.group) > MAX_LISTED:
+            lines.append(f"\tand {len(self.group) - MAX_LISTED} more")
+        return "\n".join([*lines, ""])
+
+
+def _success(execution: Execution) -> str:
+    return "true" if execution.success else "false"

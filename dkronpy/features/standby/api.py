@@ -1,0 +1,128 @@
+"""/v1/standby: a second cluster that copies the jobs of the first, and takes over."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.requests import present, read_body
+from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.shapes import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.values.units import format_duration
+from dkronpy.features.standby.model import Inquiry, Pairing, Promotion
+from dkronpy.features.standby.store import Pairings, bulletin, pairing_of
+
+WAIT: Final = 25.0
+"""Seconds that a request waits for a switch."""
+
+_UNPAIRED: Final = Pairing("")
+
+
+class StandbyShape(msgspec.Struct, frozen=True):
+    """Whether this cluster schedules or stands by for another one."""
+
+    standby: bool
+    since: Timestamp | None
+    by: str
+    other: list[str]
+    """The setting `standby-of`."""
+    after: str
+    """The silence after which a standby takes over; empty if it only does so on command."""
+    copied_at: Timestamp | None
+    """When a standby made its newest complete copy."""
+    switching: bool
+    """Whether a switch has been asked for, and is not complete."""
+    trouble: str
+    """Why the two clusters don't work together; empty if they do."""
+    missing: list[str]
+    """What would go wrong after a takeover. Empty for callers who don't see all jobs."""
+
+
+class StandbyRoutes:
+    def __init__(self, context: Context, pairings: Pairings) -> None:
+        self._context = context
+        self._services = context.services
+        self._mirror = context.services.mirror
+        self._pairings = pairings
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/standby", self.get),
+            web.post("/v1/standby/promote", self.promote),
+            web.post("/v1/standby/follow", self.follow),
+            web.post("/v1/standby/exchange", self.exchange),
+        ]
+
+    @property
+    def _mine(self) -> Pairing:
+        pairing = pairing_of(self._mirror)
+        return _UNPAIRED if pairing is None else pairing.value
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        mine, settings = self._mine, self._services.settings()
+        shape = StandbyShape(
+            standby=mine.standby,
+            since=time_or_null(mine.since),
+            by=mine.by,
+            other=list(settings.standby_of),
+            after=format_duration(settings.standby_after) if settings.standby_after else "",
+            copied_at=time_or_null(mine.copied if mine.standby else 0),
+            switching=not _is_settled(mine),
+            trouble=mine.trouble,
+            missing=list(mine.missing) if self._context.visibility(request).unlimited else [],
+        )
+        return answer(request, shape)
+
+    @needs(Need.ADMIN)
+    async def promote(self, request: web.Request) -> web.Response:
+        """Ask the leader to take over, and wait for it."""
+        await self._pairings.ask(Promotion(by(request), present(request, "force")))
+        await self._settled()
+        if (mine := self._mine).standby and _is_settled(mine):
+            raise Problem(
+                409,
+                f"the other cluster may be running the jobs, and can't be stopped: {mine.trouble}. To take over "
+                "anyway: dkron standby promote --force (?force=true)",
+            )
+        return await self.get(request)
+
+    @needs(Need.ADMIN)
+    async def follow(self, request: web.Request) -> web.Response:
+        if not self._services.settings().standby_of:
+            raise Problem(409, "there is no cluster to follow: start every server with --standby-of URL")
+        await self._pairings.follow(by=by(request))
+        await self._settled()
+        return await self.get(request)
+
+    @needs(Need.ADMIN)
+    async def exchange(self, request: web.Request) -> web.Response:
+        """Answer the leader of the other cluster, after giving way to it if it has taken over."""
+        try:
+            inquiry = msgspec.json.decode(await read_body(request), type=Inquiry)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise invalid(("", f"only the leader of another cluster sends this request: {error}")) from None
+        mirror = self._mirror
+        if mirror.fault is not None or self._services.cluster.leader() is None:
+            raise Problem(503, mirror.fault or "no server leads", headers={"Retry-After": "1"})
+        if pairing_of(mirror) is None and self._services.settings().standby_of:
+            raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
+        await self._pairings.meet(inquiry.stance)
+        return answer(request, bulletin(mirror, self._mine, inquiry, self._services.now()))
+
+    async def _settled(self) -> None:
+        """Wait for the leader. If it takes too long, the response says that the switch is still going on."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(WAIT):
+                await self._pairings.until(_is_settled)
+
+
+def _is_settled(pairing: Pairing) -> bool:
+    return pairing.asked is None and not pairing.pending

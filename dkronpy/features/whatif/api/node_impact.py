@@ -1,0 +1,89 @@
+"""GET /v1/nodes/{node}/impact: the jobs that lack nodes while one node is out of service."""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from typing import Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import NEVER, unhurried
+from dkronpy.api.base.requests import integer
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.shapes import Timestamp, time_or_null
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.runs.execution import Trigger
+from dkronpy.core.planner.missing_nodes import longest_wait
+from dkronpy.core.planner.timing.fires import ON_TIME, readable_schedule
+from dkronpy.core.schedule.base import END
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.whatif.forecast.absences import Absence, Fleet
+from dkronpy.features.whatif.forecast.courses import Effect
+
+MAX_LISTED: Final = 1000
+
+
+class ImpactedJobShape(msgspec.Struct, frozen=True, gc=False):
+    """A job that needs a node."""
+
+    name: str
+    next: Timestamp | None
+    """Its next fire."""
+    wait: float
+    """For how many seconds a run waits if all its nodes are drained or down. Then it is missed."""
+
+
+class NodeImpactShape(msgspec.Struct, frozen=True):
+    """The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first.
+    Disabled jobs and shadows don't count."""
+
+    no_node: list[ImpactedJobShape]
+    """Jobs that no other node can run."""
+    no_node_total: int
+    fewer_nodes: list[ImpactedJobShape]
+    """Jobs that run on fewer nodes than their tags ask for."""
+    fewer_nodes_total: int
+
+
+class NodeImpactRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._services = context.services
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/nodes/{node}/impact", self.get)]
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        """The answer is the same whether the node is in service, drained or down."""
+        limit = integer(request, "limit", 100, least=1, most=MAX_LISTED)
+        fleet = self._fleet_without(self._context.member(request))
+        lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
+        async for stored in unhurried(self._context.jobs(request)):
+            job = stored.value
+            if not (job.disabled or job.shadow):
+                for shortage in fleet.shortages(job, job):
+                    lacking[shortage.effect].append((self._context.job_json.next(stored) or NEVER, job.name, job))
+
+        def first(effect: Effect) -> tuple[list[ImpactedJobShape], int]:
+            return [_shape(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(lacking[effect])
+
+        return answer(request, NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES)))
+
+    def _fleet_without(self, absent: Member) -> Fleet:
+        """Return a fleet in which the node is usually in service, but away for good."""
+        name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
+        members = [node, *(member for member in self._services.cluster.members() if member.name != name)]
+        return Fleet(members, self._services.mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
+
+
+def _shape(job: Job, due: int) -> ImpactedJobShape:
+    fire = None if due == NEVER else due
+    wait = longest_wait(job, readable_schedule(job), Trigger.SCHEDULE if fire else Trigger.MANUAL)
+    return ImpactedJobShape(job.name, time_or_null(fire), wait / SECOND if wait > ON_TIME else 0)

@@ -1,0 +1,186 @@
+"""POST /v1/whatif: what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final, cast
+
+from aiohttp import web
+from msgspec.structs import replace
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.job_json import unhurried
+from dkronpy.api.base.requests import as_object, decode, read_body
+from dkronpy.api.base.responses import answer
+from dkronpy.api.base.turns import Turns
+from dkronpy.api.jobs.apply import checked_jobs, with_calendars
+from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.unknown_fields import unknown_fields
+from dkronpy.core.planner.placement.targeting import expected
+from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.schedule import ScheduleError
+from dkronpy.core.schedule.base import END
+from dkronpy.core.schedule.zones import with_offsets, zone
+from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.whatif.api.whatif_shapes import BusiestShape, busiest_shape, whatif_shape
+from dkronpy.features.whatif.forecast.absences import Absence, Fleet
+from dkronpy.features.whatif.forecast.courses import Effect
+from dkronpy.features.whatif.forecast.prospect import Prospect, Scenario
+from dkronpy.features.whatif.model import WhatIfRequest
+
+_DAY: Final = 86_400 * SECOND
+DEFAULT_DAYS: Final = 31
+MAX_DAYS: Final = 366
+PATIENCE: Final = 8.0
+"""For how many seconds the fires of the changed jobs are searched."""
+PATIENCE_WITH_OTHERS: Final = 2.0
+"""For how many seconds those of all other jobs are, which only the busiest minutes need."""
+_TIMING: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
+
+
+class WhatIfRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._services = context.services
+        self._turns = Turns()
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/whatif", self.ask)]
+
+    @needs(Need.VIEW)
+    async def ask(self, request: web.Request) -> web.Response:
+        question = _question(as_object(decode(await read_body(request.clone(client_max_size=MAX_BODY)))))
+        members = self._members(request)
+        start, end = _period(question, self._services.now())
+        fleet = Fleet(members, self._services.mirror.drains, _absences(question, members, start, end))
+        before, after = await self._scenarios(request, question)
+        prospect = Prospect(before, after, fleet, start, end)
+        jobs = await self._turns.done(prospect.jobs(_patience(request, PATIENCE)))
+        dependents = await self._turns.done(prospect.dependents(jobs))
+        busiest: BusiestShape | None = None
+        if question.busiest and any(not _TIMING.isdisjoint(job.effects.counts) for job in jobs):
+            counting = prospect.busiest(question.busiest, _patience(request, PATIENCE_WITH_OTHERS))
+            busiest = busiest_shape(*await self._turns.done(counting))
+        shaping = whatif_shape(before, after, (start, prospect.end, end), jobs, dependents, busiest)
+        return answer(request, await self._turns.done(shaping))
+
+    def _members(self, request: web.Request) -> Sequence[Member]:
+        """Return the nodes that the caller may see, and those on which their stored jobs run all the same."""
+        members, seen = self._services.cluster.members(), self._context.surroundings(request).members
+        if len(seen) == len(members):
+            return members
+        jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
+        choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) for job in jobs}
+        used = [
+            member
+            for tags, executor, su in choices
+            for member in expected(dict(tags), members)
+            if not member.refusal(executor, {"su": su})
+        ]
+        names = {member.name for member in (*seen, *used)}
+        return [member for member in members if member.name in names]
+
+    async def _scenarios(self, request: web.Request, question: WhatIfRequest) -> tuple[Scenario, Scenario]:
+        """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises
+        SpecError."""
+        context, visibility = self._context, self._context.visibility(request)
+        calendars = (context.calendars.keys() | question.calendars.keys()) - {*question.deleted_calendars}
+        checked, _ = await checked_jobs(context, visibility, question.jobs, calendars)
+        before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)
+        errors = [
+            *_undeletable("job", question.deleted_jobs, before.jobs, checked),
+            *_undeletable("calendar", question.deleted_calendars, context.calendars, question.calendars),
+        ]
+        if errors:
+            raise SpecError(errors[:MAX_ERRORS])
+        records = (await with_calendars(context, question.calendars)).records
+        jobs = {**before.jobs, **{name: each.job for name, each in checked.items()}}
+        for name in question.deleted_jobs:
+            jobs.pop(name, None)
+        if question.timezone:
+            jobs = {
+                name: job if job.timezone else replace(job, timezone=question.timezone)
+                async for name, job in unhurried(jobs.items())
+            }
+        return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
+
+
+def _patience(request: web.Request, seconds: float) -> Callable[[], bool]:
+    """Return a function that tells whether to go on: for this long, and only while the client waits."""
+    until = time.monotonic() + seconds
+    return lambda: time.monotonic() < until and request.transport is not None
+
+
+def _question(body: dict[str, Any]) -> WhatIfRequest:
+    """Read the body. Times without an offset are in the cluster's zone. Raises SpecError."""
+    if unknown := unknown_fields(WhatIfRequest, body):
+        raise SpecError(unknown)
+    if isinstance(body.get("away"), list):
+        away = cast("list[object]", body["away"])
+        body["away"] = [_with_times(each, f"away.{index}.") for index, each in enumerate(away)]
+    question = validated(WhatIfRequest, _with_times(body, ""))
+    if question.timezone:
+        try:
+            zone(question.timezone)
+        except ScheduleError as error:
+            raise SpecError([("timezone", str(error))]) from None
+    return question
+
+
+def _with_times(data: Any, path: str) -> Any:
+    """Return an object with its `from` and `to` in RFC 3339. Raises SpecError."""
+    if not isinstance(data, dict):
+        return data
+    try:
+        times: Any = with_offsets({key: data[key] for key in ("from", "to") if key in data})
+    except SpecError as error:
+        raise SpecError([(path + field, message) for field, message in error.errors]) from None
+    return data | times
+
+
+def _period(question: WhatIfRequest, now: int) -> tuple[int, int]:
+    """Return the period (ns). It begins no earlier than the next second, and by default includes the absences. Raises
+    SpecError."""
+    start = max(question.start or 0, now - now % SECOND + SECOND)
+    latest = min(start + MAX_DAYS * _DAY, END)
+    end = question.end
+    if end is None:
+        end = min(max([start + DEFAULT_DAYS * _DAY, *(each.end or 0 for each in question.away)]), latest)
+    if end <= start:
+        raise SpecError([("to", f"must be after {rfc3339(start)}: the period lies in the future")])
+    if end > latest:
+        raise SpecError([("to", f"must be {rfc3339(latest)} or earlier: a period has at most {MAX_DAYS} days")])
+    return start, end
+
+
+def _absences(question: WhatIfRequest, members: Sequence[Member], start: int, end: int) -> list[Absence]:
+    """Return when which nodes are away. Raises SpecError."""
+    known = {member.name for member in members}
+    absences = [Absence(frozenset(each.nodes), each.start or start, each.end or END) for each in question.away]
+    errors: list[tuple[str, str]] = []
+    for index, (nodes, since, until) in enumerate(absences):
+        if unknown := nodes - known:
+            errors.append((f"away.{index}.nodes", f"there is no node {min(unknown)!r}: dkron node list shows them"))
+        if until <= max(since, start):
+            errors.append((f"away.{index}.to", f"must be after {rfc3339(max(since, start))}"))
+        elif since >= end:
+            errors.append((f"away.{index}.from", f"is after the period, which ends at {rfc3339(end)}: set a later to"))
+    if errors:
+        raise SpecError(errors)
+    return absences
+
+
+def _undeletable(
+    kind: str, names: Sequence[str], existing: Mapping[str, object], written: Mapping[str, object]
+) -> Iterator[tuple[str, str]]:
+    for index, name in enumerate(names):
+        if name not in existing:
+            yield f"deleted_{kind}s.{index}", f"there is no {kind} {name!r}"
+        elif name in written:
+            yield f"deleted_{kind}s.{index}", f"{name!r} is also among the {kind}s: either change it or delete it"

@@ -1,0 +1,144 @@
+"""The answer of POST /v1/whatif."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Annotated
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from dkronpy.api.base.shapes import Timestamp, one_of
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.schedule import Schedule
+from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.whatif.forecast.courses import Effect, Example
+from dkronpy.features.whatif.forecast.prospect import AffectedDependent, BusyMinute, ChangedRuns, Scenario
+from dkronpy.util.work import Work
+
+
+class WhatIfExampleShape(msgspec.Struct, frozen=True, gc=False):
+    """Runs that a change concerns. Times are on the clock of the job's zone."""
+
+    effect: Effect
+    time: Timestamp
+    """When the first of them is due. If some of a minute's fires come or go, it is the first fire of that minute."""
+    runs: int
+    to: Timestamp | UnsetType
+    """`moved`: the new time. `waiting`: when a node is back."""
+
+
+class WhatIfShiftShape(msgspec.Struct, frozen=True, gc=False):
+    """By how many seconds runs move. Negative is earlier."""
+
+    least: float
+    most: float
+
+
+class WhatIfJobShape(msgspec.Struct, frozen=True):
+    """What happens to the scheduled runs of a job."""
+
+    name: str
+    before: int
+    """How many runs are due in the period."""
+    after: int
+    """How many would be, including those that get no node."""
+    effects: dict[Effect, int]
+    """The number of runs that each effect concerns."""
+    shift: WhatIfShiftShape | UnsetType
+    examples: list[WhatIfExampleShape]
+    """The first three of each effect, in the order of time."""
+
+
+class WhatIfDependentShape(msgspec.Struct, frozen=True):
+    """A job that would run differently after its parents. Its runs are not counted: they depend on their results."""
+
+    name: str
+    parents: Sequence[str]
+    """Those whose runs change."""
+    changed: bool
+    """Whether the job's own conditions change: it is new, deleted or disabled, or has other parents or calendars."""
+    nodes: Annotated[str, one_of(Effect.ELSEWHERE, Effect.FEWER_NODES, Effect.NO_NODE)] | None
+    """The worst that a lack of nodes does to a run, if one is due then."""
+
+
+class BusyMinuteShape(msgspec.Struct, frozen=True, gc=False):
+    """The start of a minute, and how many runs of all jobs are due in it."""
+
+    time: Timestamp
+    before: int
+    after: int
+
+
+class BusiestShape(msgspec.Struct, frozen=True):
+    """The minutes with most runs, before and after the change. Of equal ones, the earliest come first."""
+
+    to: Timestamp
+    """Up to when minutes were counted. With very many different schedules, this is before the end of the period."""
+    before: list[BusyMinuteShape]
+    after: list[BusyMinuteShape]
+
+
+class WhatIfShape(msgspec.Struct, frozen=True, rename={"start": "from"}):
+    """What a change would do to the runs from `from` until just before `to`."""
+
+    start: Timestamp
+    to: Timestamp
+    complete: bool
+    """False if the whole period was too much work, so that `to` is earlier than was asked. Ask again from there."""
+    effects: dict[Effect, int]
+    """The sums of all jobs."""
+    jobs: list[WhatIfJobShape]
+    """The jobs whose scheduled runs change, by name."""
+    dependents: list[WhatIfDependentShape]
+    busiest: BusiestShape | UnsetType
+    """Missing if no run comes, goes or moves."""
+
+
+def busiest_shape(end: int, before: Sequence[BusyMinute], after: Sequence[BusyMinute]) -> BusiestShape:
+    def shapes(minutes: Sequence[BusyMinute]) -> list[BusyMinuteShape]:
+        return [BusyMinuteShape(rfc3339(minute.time), minute.before, minute.after) for minute in minutes]
+
+    return BusiestShape(rfc3339(end), shapes(before), shapes(after))
+
+
+def whatif_shape(
+    before: Scenario,
+    after: Scenario,
+    period: tuple[int, int, int],
+    jobs: Sequence[ChangedRuns],
+    dependents: Sequence[AffectedDependent],
+    busiest: BusiestShape | None,
+) -> Work[WhatIfShape]:
+    """Return the answer. `period` is its start, the end that was reached, and the end that was asked for (ns)."""
+    start, reached, end = period
+    totals = Counter[Effect]()
+    shapes: list[WhatIfJobShape] = []
+    for name, had, has, effects in jobs:
+        totals.update(effects.counts)
+        old, new = (readable_schedule(job) if (job := each.jobs.get(name)) else None for each in (before, after))
+        sample = sorted(example for examples in effects.examples.values() for example in examples)
+        shift = UNSET if effects.shifts is None else WhatIfShiftShape(*(ns / SECOND for ns in effects.shifts))
+        examples = [_example(example, old, new) for example in sample]
+        shapes.append(WhatIfJobShape(name, had, has, _every(effects.counts), shift, examples))
+        yield
+    affected = [WhatIfDependentShape(*each) for each in dependents]
+    return WhatIfShape(
+        rfc3339(start), rfc3339(reached), reached == end, _every(totals), shapes, affected, busiest or UNSET
+    )
+
+
+def _every(counts: Mapping[Effect, int]) -> dict[Effect, int]:
+    return {effect: counts.get(effect, 0) for effect in Effect}
+
+
+def _example(example: Example, old: Schedule | None, new: Schedule | None) -> WhatIfExampleShape:
+    time = _local(old if example.effect in (Effect.REMOVED, Effect.MOVED) else new, example.time)
+    to = UNSET if example.to is None else _local(new, example.to)
+    return WhatIfExampleShape(example.effect, time, example.runs, to)
+
+
+def _local(schedule: Schedule | None, time: int) -> str:
+    return rfc3339(time) if schedule is None else schedule.zone.at(time).isoformat()

@@ -1,0 +1,40 @@
+"""The body of a request that asks what a change would do to the runs of a period."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final
+
+from pydantic import Field
+
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import MAX_ENTRIES, List, Name, Text, Time
+
+MAX_ABSENCES: Final = 20
+MAX_BUSIEST: Final = 100
+
+
+class NodesAway(Document, frozen=True, gc=False, omit_defaults=True, rename={"start": "from", "end": "to"}):
+    """Nodes that are out of service for a time. By default, from the start of the period and for good."""
+
+    nodes: Annotated[List[Text], Field(max_length=1000)]
+    start: Time = None
+    end: Time = None
+
+    def check(self) -> None:
+        if not self.nodes:
+            raise ValueError("has no nodes: write nodes: [NAME]")
+
+
+class WhatIfRequest(Document, frozen=True, gc=False, omit_defaults=True, rename={"start": "from", "end": "to"}):
+    """The changes, all of which apply together, and the period. `jobs` and `calendars` are checked by themselves."""
+
+    jobs: List[Any] = ()
+    calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
+    deleted_jobs: List[Name] = ()
+    deleted_calendars: List[Name] = ()
+    timezone: Text = ""
+    """The zone of the jobs that have none, in place of the servers'."""
+    away: Annotated[List[NodesAway], Field(max_length=MAX_ABSENCES)] = ()
+    start: Time = None
+    end: Time = None
+    busiest: Annotated[int, Field(ge=0, le=MAX_BUSIEST)] = 3

@@ -1,1 +1,0 @@
-"""A driver for each kind of old scheduler. The module of that name has it as `DRIVER`."""

@@ -1,0 +1,1 @@
+"""What the runner needs from Linux: processes, users, capabilities and mounts."""

@@ -1,0 +1,389 @@
+"""Processes and their descriptors."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import logging
+import os
+import resource
+import select
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cache, partial
+from pathlib import Path
+from typing import Final, NamedTuple, TypeVarTuple
+
+from dkronpy.core.model.runs.execution import Usage
+from dkronpy.runner.system import libc
+from dkronpy.runner.system.measured import measured
+from dkronpy.runner.system.rights import as_owner
+
+log = logging.getLogger(__name__)
+
+# ---- Linux processes: start, find, signal and reap them.
+
+MARK: Final = "DKRON_RUN"
+"""The environment variable that marks the processes of an execution. Its value identifies the execution."""
+
+_MAYBE_IGNORED: Final = (
+    signal.SIGPIPE,
+    signal.SIGXFSZ,
+    signal.SIGINT,
+    signal.SIGQUIT,
+    signal.SIGHUP,
+    signal.SIGTERM,
+)
+"""Signals that a job must not inherit as ignored. Python ignores the first two, and the agent's parent may have ignored
+others."""
+_OUT_OF_REACH: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
+"""What a look into /proc raises if the process has ended, or belongs to a user whom the runner can't become."""
+_TICKS: Final = os.sysconf("SC_CLK_TCK")
+_PAGE: Final = os.sysconf("SC_PAGE_SIZE")
+_PR_SET_CHILD_SUBREAPER: Final = 36
+
+
+class Account(NamedTuple):
+    """The user and groups that a process runs as."""
+
+    uid: int
+    gid: int
+    groups: list[int]
+
+
+class Process(NamedTuple):
+    """A process as shown in /proc. `ticks` is its start time, which distinguishes it from others with the same pid.
+    `rss` is in bytes."""
+
+    pid: int
+    parent: int
+    group: int
+    session: int
+    ticks: int
+    rss: int
+    alive: bool
+    """False if it is a zombie: it has ended, but has not been reaped."""
+    stopped: bool = False
+
+
+class MainProcess(NamedTuple):
+    """The process that an execution started, and the range of ticks in which it started."""
+
+    pid: int
+    earliest: int
+    latest: int
+
+    def is_(self, process: Process) -> bool:
+        """Whether this is the same process, and not a later one with the same pid."""
+        return process.pid == self.pid and self.earliest <= process.ticks <= self.latest
+
+
+class Child(NamedTuple):
+    """A process started by `spawn`. `pipe` reads its output, and `inode` identifies the pipe."""
+
+    main: MainProcess
+    pipe: int
+    inode: int
+
+
+def spawn(
+    path: str,
+    argv: tuple[str, ...],
+    env: Mapping[str, str],
+    stdin: int,
+    account: Account | None,
+    as_user: Callable[[], None] | None = None,
+) -> Child:
+    """Start a process in its own session, with standard output and error going to one pipe. With an `account`, the
+    process calls `as_user` once it has changed its user. That must take no lock.
+
+    The process's end of the pipe is open for reading too. So the pipe stays intact while no runner reads it, and
+    writing to it never fails.
+
+    Raises: OSError, ValueError, subprocess.SubprocessError.
+    """
+    earliest = _now()
+    pipe, spare = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    os.close(spare)
+    try:
+        end = os.open(f"/proc/self/fd/{pipe}", os.O_RDWR | os.O_CLOEXEC)
+        try:
+            fast = account is None and max(stdin, end) < _inherited_file_limit() // 2
+            pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, as_user, path, argv, env, stdin, end)
+        finally:
+            os.close(end)
+        return Child(MainProcess(pid, earliest, _now()), pipe, os.fstat(pipe).st_ino)
+    except BaseException:
+        os.close(pipe)
+        raise
+
+
+def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int) -> int:
+    """The process inherits its limit of open files, so we have that limit for a moment. The descriptors must be well
+    below it, which also leaves some for other threads."""
+    redirections = [(os.POSIX_SPAWN_DUP2, source, target) for source, target in ((stdin, 0), (output, 1), (output, 2))]
+    raised = _lower_file_limit()
+    try:
+        return libc.spawn_in_session(path, argv, env, redirections, default=_MAYBE_IGNORED)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, raised)
+
+
+def _fork(
+    account: Account | None,
+    as_user: Callable[[], None] | None,
+    path: str,
+    argv: tuple[str, ...],
+    env: Mapping[str, str],
+    stdin: int,
+    output: int,
+) -> int:
+    """Like `_spawn`, which is three times as fast but can't change the user, nor pass on high descriptors."""
+    if account is not None:
+        os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
+    popen = subprocess.Popen(
+        argv,
+        executable=path,
+        stdin=stdin,
+        stdout=output,
+        stderr=output,
+        close_fds=False,  # no descriptor is inheritable
+        env=env,
+        start_new_session=True,
+        user=account.uid if account else None,
+        group=account.gid if account else None,
+        extra_groups=account.groups if account else None,
+        preexec_fn=partial(_prepare_child, as_user),  # takes no lock, so other threads do no harm
+    )
+    popen.returncode = 0  # `reap` waits for the process, not Popen
+    return popen.pid
+
+
+def _prepare_child(as_user: Callable[[], None] | None) -> None:
+    _lower_file_limit()
+    for signum in _MAYBE_IGNORED:
+        signal.signal(signum, signal.SIG_DFL)
+    if as_user is not None:
+        as_user()
+
+
+def raise_file_limit() -> None:
+    """Allow this process as many open files as it can have. Those that it starts keep the old limit, because programs
+    that use `select` fail with more."""
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if _inherited_file_limit() != hard:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+@cache
+def _inherited_file_limit() -> int:
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+
+
+def _lower_file_limit() -> tuple[int, int]:
+    """Go back to the inherited limit, and return the limits before."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_inherited_file_limit(), hard), hard))
+    return soft, hard
+
+
+def become_subreaper() -> None:
+    """Become the parent of orphaned descendants, so that they can be found and reaped."""
+    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+
+
+def reap() -> Iterator[tuple[int, int, Usage]]:
+    """Yield every child that has ended, including adopted ones: (pid, exit code or negative signal number, what it and
+    the children for which it waited have used)."""
+    while True:
+        try:
+            pid, status, used = os.wait4(-1, os.WNOHANG)
+        except ChildProcessError:
+            return
+        if not pid:
+            return
+        yield pid, os.waitstatus_to_exitcode(status), Usage(*measured(used))
+
+
+def find(pid: int) -> Process | None:
+    """Return the process with this pid, or None. /proc may be mounted so that it hides those of other users."""
+    try:
+        file = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
+    except _OUT_OF_REACH:
+        return None
+    try:
+        text = os.read(file, 4096)
+    except ProcessLookupError:
+        return None
+    finally:
+        os.close(file)
+    fields = text[text.rindex(b")") + 2 :].split()
+    return Process(
+        pid=pid,
+        parent=int(fields[1]),
+        group=int(fields[2]),
+        session=int(fields[3]),
+        ticks=int(fields[19]),
+        rss=int(fields[21]) * _PAGE,
+        alive=fields[0] not in {b"Z", b"X"},
+        stopped=fields[0] == b"T",
+    )
+
+
+def processes() -> list[Process]:
+    """Return all processes."""
+    candidates = (find(int(name)) for name in os.listdir("/proc") if name.isdigit())
+    return [process for process in candidates if process is not None]
+
+
+def family(everyone: Sequence[Process], main: MainProcess, mark: str = "") -> list[Process]:
+    """Return the processes of the execution that started with `main`: those in its process group or session or marked
+    with `mark`, and all their descendants. The main process comes first.
+    """
+    # The kernel doesn't reuse the number of a group or session that has members. So if another process has this pid,
+    # the group and the session are gone.
+    number = main.pid
+    reused = any(process.pid == number and not main.is_(process) for process in everyone)
+    marked = f"{MARK}={mark}".encode() if mark else b""
+    members: dict[int, Process] = {}
+    fresh = [
+        process
+        for process in everyone
+        if (not reused and number in (process.pid, process.group, process.session))
+        or (marked and _has_variable(process.pid, marked))
+    ]
+    while fresh:
+        members |= {process.pid: process for process in fresh}
+        fresh = [process for process in everyone if process.parent in members and process.pid not in members]
+    return sorted(members.values(), key=lambda process: process.pid != number)
+
+
+def find_main_process(mark: str) -> MainProcess | None:
+    """Return the oldest live session leader that is marked with `mark`."""
+    variable = f"{MARK}={mark}".encode()
+    leaders = [process for process in processes() if process.alive and process.pid == process.session]
+    marked = [process for process in leaders if _has_variable(process.pid, variable)]
+    oldest = min(marked, key=lambda process: process.ticks, default=None)
+    return None if oldest is None else MainProcess(oldest.pid, oldest.ticks, oldest.ticks)
+
+
+def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
+    """Send a signal to every live process of an execution (see `family`): first to the main process's group, then to
+    the others one by one. Wakes those that are stopped, so that they can act on it. Returns their pids.
+    """
+    members = family(processes(), main, mark)
+    led = bool(members) and main.is_(members[0])
+    if led:
+        _signal(os.killpg, main.pid, signum)
+    alive = [process for process in members if process.alive and process.pid != os.getpid()]
+    for process in alive:
+        if not (led and process.group == main.pid):
+            _signal(os.kill, process.pid, signum)
+        if process.stopped:
+            _signal(os.kill, process.pid, signal.SIGCONT)
+    return [process.pid for process in alive]
+
+
+def kill_family(main: MainProcess, mark: str) -> list[int]:
+    """Kill every process of an execution, including those that start meanwhile. Returns their pids."""
+    killed: list[int] = []
+    for _ in range(3):
+        signalled = signal_family(main, mark, signal.SIGKILL)
+        if not signalled:
+            break
+        killed += signalled
+    return killed
+
+
+def reopen_pipe(members: Sequence[Process], inode: int) -> int:
+    """Open the pipe with this inode for reading, through a process that has it open. Returns -1 if there is none."""
+    wanted = f"pipe:[{inode}]"
+    for process in members:
+        directory = Path(f"/proc/{process.pid}/fd")
+        with suppress(*_OUT_OF_REACH), as_owner(str(directory.parent)):
+            for name in sorted(os.listdir(directory), key=int):
+                with suppress(FileNotFoundError):  # it has just closed this descriptor
+                    if os.readlink(directory / name) == wanted:
+                        return os.open(directory / name, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    return -1
+
+
+def output_pipe(pid: int) -> int | None:
+    """Return the inode of a process's standard output; None if it has closed that, or is out of reach."""
+    with suppress(*_OUT_OF_REACH), as_owner(f"/proc/{pid}"):
+        return os.stat(f"/proc/{pid}/fd/1").st_ino
+    return None
+
+
+def boot_id() -> str:
+    """Identify this boot of the machine. Pids and the monotonic clock are only valid within one boot."""
+    return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+
+
+def _now() -> int:
+    """Return the time since boot in ticks, the unit of start times in /proc."""
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) * _TICKS // 10**9
+
+
+def find_variable(members: Sequence[Process], name: str) -> str | None:
+    """Return the value that the first of these processes with this environment variable started with."""
+    start = f"{name}=".encode()
+    variables = (variable for member in members for variable in _environment(member.pid))
+    return next(
+        (found.removeprefix(start).decode(errors="replace") for found in variables if found.startswith(start)), None
+    )
+
+
+def _has_variable(pid: int, variable: bytes) -> bool:
+    return variable in _environment(pid)
+
+
+def _environment(pid: int) -> list[bytes]:
+    """Return the variables with which a process started; none if it is out of reach."""
+    try:
+        with as_owner(f"/proc/{pid}"), open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
+            return file.read().split(b"\0")
+    except _OUT_OF_REACH:
+        return []
+
+
+def _signal(send: Callable[[int, int], None], number: int, signum: signal.Signals) -> None:
+    try:
+        send(number, signum)
+    except ProcessLookupError:
+        pass  # it ended by itself
+    except PermissionError:
+        log.error("can't send %s to process %d: it has changed its user", signum.name, number)
+
+
+# ---- Watches many descriptors with one reader of the event loop, because its readers are slow to add and remove.
+
+Arguments = TypeVarTuple("Arguments")
+
+
+class Readers:
+    """What to call when a descriptor becomes readable or its other end is closed."""
+
+    def __init__(self) -> None:
+        self._callbacks: dict[int, Callable[[], None]] = {}
+        self._epoll = select.epoll()
+        asyncio.get_running_loop().add_reader(self._epoll, self._call)
+
+    def add(self, descriptor: int, callback: Callable[[*Arguments], None], *arguments: *Arguments) -> None:
+        """Watch a descriptor, until `remove`. If it is watched already, only the callback changes."""
+        if descriptor not in self._callbacks:
+            self._epoll.register(descriptor, select.EPOLLIN)
+        self._callbacks[descriptor] = partial(callback, *arguments)
+
+    def remove(self, descriptor: int) -> None:
+        """Stop watching a descriptor, which must still be open."""
+        if self._callbacks.pop(descriptor, None) is not None:
+            self._epoll.unregister(descriptor)
+
+    def _call(self) -> None:
+        for descriptor, _ in self._epoll.poll(0):
+            if (callback := self._callbacks.get(descriptor)) is not None:  # another callback may have removed it
+                callback()

@@ -1,0 +1,87 @@
+"""Looks up the user of a run. The user database may be a directory service, which may hang."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import errno
+import grp
+import os
+import pwd
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.runner.command import NotStartedError
+from dkronpy.runner.system.process import Account
+from dkronpy.runner.system.rights import may_change_users
+from dkronpy.util.threads import Threads
+
+_USERS: Final = Threads("the user database", 100)
+_libc: Final = ctypes.CDLL(None)
+
+
+class Login(NamedTuple):
+    """The account to which a process changes, if any, and the variables that describe its user."""
+
+    account: Account | None = None
+    variables: Mapping[str, str] = {}
+
+
+def needs_login(config: ShellConfig) -> bool:
+    """Whether a command can only start after `log_in`."""
+    return bool(config.user or config.clean_env)
+
+
+async def log_in(config: ShellConfig) -> Login:
+    """Look up the user of a command, for at most the job's timeout. Raises NotStartedError."""
+    try:
+        async with asyncio.timeout(config.timeout / SECOND or None):
+            return await (_USERS.ask(_other, config.user, config.group) if config.user else _USERS.ask(_own))
+    except TimeoutError:
+        limit = format_duration(config.timeout)
+        raise NotStartedError(f"the user database of this node did not answer within {limit}") from None
+    except OSError as error:
+        raise NotStartedError(f"can't look up the user: {error.strerror}") from error
+
+
+def _own() -> Login:
+    """Return the variables that dsari gives to jobs."""
+    try:
+        home, name = (entry := pwd.getpwuid(os.geteuid())).pw_dir, entry.pw_name
+    except KeyError:  # a container's user may have no entry
+        home, name = "/", str(os.geteuid())
+    return Login(None, {"HOME": home, "LOGNAME": name})
+
+
+def _other(user: str, group: str) -> Login:
+    """Return the login for `su`. Raises NotStartedError."""
+    try:
+        entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+    except (KeyError, OverflowError):
+        raise NotStartedError(f"su: there is no user {user!r} on this node") from None
+    try:
+        gid = entry.pw_gid if not group else int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid
+    except KeyError:
+        raise NotStartedError(f"su: there is no group {group!r} on this node") from None
+    variables = {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
+    if may_change_users():
+        return Login(Account(entry.pw_uid, gid, groups_of(entry.pw_name, gid)), variables)
+    if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
+        return Login(None, variables)
+    raise NotStartedError(
+        f"su: this node can't run jobs as {user!r}: add the drop-in deploy/systemd/job-users.conf to its unit, or run "
+        "the agent as root"
+    )
+
+
+def groups_of(user: str, gid: int) -> list[int]:
+    """Do what `os.getgrouplist` does. That would keep all other threads from running while it waits."""
+    count = ctypes.c_int(64)
+    while True:
+        groups = (ctypes.c_uint32 * count.value)()
+        if _libc.getgrouplist(os.fsencode(user), ctypes.c_uint32(gid), groups, ctypes.byref(count)) >= 0:
+            return groups[: count.value]
+        if count.value <= len(groups):  # otherwise it says how many there are
+            raise OSError(errno.EIO, f"the groups of {user} can't be read")

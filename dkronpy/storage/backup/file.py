@@ -1,0 +1,180 @@
+"""The file of a backup: lines of JSON, compressed with gzip. The last line has counts and a checksum."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import os
+import zlib
+from codecs import BOM_UTF8
+from collections import Counter
+from io import BufferedIOBase
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, Self, TypeAlias
+
+import msgspec
+
+from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.util.files.kinds import BACKUP, GZIP, kind_of_bytes
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+FORMAT: Final = 1
+HEAD: Final = 4096
+"""The most bytes in the first line."""
+_COPY: Final = "copy the original again, in binary mode"
+
+
+class BackupError(Exception):
+    """The file can't be written, or is not a complete backup. The message says how to fix it."""
+
+
+class Header(msgspec.Struct, frozen=True, tag="backup"):
+    """The first line: the version that wrote the backup, the time (RFC 3339) and the source."""
+
+    format: int
+    version: str
+    at: str
+    backend: str
+    keyspace: str
+    revision: int
+    """The store's revision to which the values belong."""
+
+
+class Value(msgspec.Struct, frozen=True, tag="value"):
+    """A key of the store, without the keyspace, and its value."""
+
+    key: str
+    value: bytes
+
+
+class Run(msgspec.Struct, frozen=True, tag="execution"):
+    """An execution in the history."""
+
+    execution: Execution
+
+
+class Piece(msgspec.Struct, frozen=True, tag="output"):
+    """The stored output of an execution."""
+
+    chunk: OutputChunk
+
+
+class Counted(msgspec.Struct, frozen=True, tag="figures"):
+    """The figures of a job, with its digests."""
+
+    figures: JobFigures
+
+
+class End(msgspec.Struct, frozen=True, tag="end"):
+    """The last line: the number of lines of each kind, and the SHA-256 (hex) of all bytes before it."""
+
+    values: int
+    executions: int
+    outputs: int
+    figures: int
+    sha256: str
+
+
+Line: TypeAlias = Header | Value | Run | Piece | Counted | End
+_encode: Final = msgspec.json.Encoder().encode
+_decode: Final = msgspec.json.Decoder(Line).decode
+
+
+class BackupWriter:
+    """Writes a backup to a temporary file and moves it to `path` when complete. Only its owner can read it, because
+    jobs may contain secrets. Raises BackupError."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._part = path.with_name(f"{path.name}.part")
+        self._sum = hashlib.sha256()
+        self._counts = Counter[str]()
+
+    def __enter__(self) -> Self:
+        try:
+            self._raw = os.fdopen(os.open(self._part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
+        except OSError as error:
+            raise BackupError(f"can't write {self._part}: {error.strerror}") from error
+        self._file = gzip.GzipFile(self._path.name, "wb", 6, self._raw)
+        return self
+
+    def write(self, line: Line) -> None:
+        data = _encode(line) + b"\n"
+        self._sum.update(data)
+        self._counts[type(line).__name__] += 1
+        try:
+            self._file.write(data)
+        except OSError as error:
+            raise BackupError(f"can't write {self._part}: {error.strerror}") from error
+
+    def finish(self) -> End:
+        """Write the last line, flush the file to the disk, and move it to its path."""
+        end = _end(self._counts, self._sum.hexdigest())
+        self.write(end)
+        try:
+            self._file.close()
+            self._raw.flush()
+            os.fsync(self._raw.fileno())
+            self._part.replace(self._path)
+        except OSError as error:
+            raise BackupError(f"can't write {self._path}: {error.strerror}") from error
+        return end
+
+    def __exit__(self, *_: object) -> None:
+        self._raw.close()
+        self._part.unlink(missing_ok=True)
+
+
+def _end(counts: Counter[str], sha256: str) -> End:
+    return End(*(counts[kind.__name__] for kind in (Value, Run, Piece, Counted)), sha256=sha256)
+
+
+def read(path: Path) -> Iterator[Line]:
+    """Yield all lines of a backup except the last. It may have been decompressed. Raises BackupError if the file is not
+    a backup, is damaged or is incomplete. That is only certain once all lines have been read."""
+    try:
+        with path.open("rb") as file:
+            head = file.peek(HEAD)[:HEAD]
+            content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP) else file
+            yield from _lines(content, path, head)
+    except EOFError:
+        raise _incomplete(path) from None
+    except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise BackupError(f"{path} is damaged: {error}; {_COPY}") from error
+    except OSError as error:
+        raise BackupError(f"can't read {path}: {error.strerror or error}") from error
+
+
+def _lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Line]:
+    total = hashlib.sha256()
+    counts = Counter[str]()
+    data = file.readline(HEAD).removeprefix(BOM_UTF8)  # limited, because another file may have no line ends
+    if not data.startswith(BACKUP):
+        kind = kind_of_bytes(head, str(path))
+        raise BackupError(f"{path} is not a backup{f': it is {kind}' if kind else ''}")
+    while data:
+        line = _decode(data)
+        match line:
+            case Header(format=kind) if kind > FORMAT:
+                raise BackupError(
+                    f"{path} was written by version {line.version}: restore it with that version or a later one"
+                )
+            case End():
+                if line != _end(counts, total.hexdigest()):
+                    raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY}")
+                if file.read(1):  # this also checks gzip's own checksum
+                    raise BackupError(f"{path} is damaged: there is data after its end; {_COPY}")
+                return
+            case _:
+                total.update(data)
+                counts[type(line).__name__] += 1
+                yield line
+        data = file.readline()
+    raise _incomplete(path)
+
+
+def _incomplete(path: Path) -> BackupError:
+    return BackupError(f"{path} is incomplete: its end is missing; {_COPY}")

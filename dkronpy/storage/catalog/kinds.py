@@ -1,0 +1,220 @@
+"""How a kind of record is declared: the form of its keys, the type of its values, and its life cycle."""
+
+from __future__ import annotations
+
+import copy
+import enum
+import functools
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, Generic, Self, TypeVar
+from urllib.parse import quote, unquote
+
+import msgspec
+
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
+
+# ---- The life cycle of a record.
+
+
+class Backup(enum.Enum):
+    """What a backup and a restore do with a record."""
+
+    RESTORED = enum.auto()
+    RESTORED_LAST = enum.auto()
+    """A server that starts during the restore must not find the record before all others are there."""
+    OMITTED = enum.auto()
+
+
+class Growth(enum.Enum):
+    """What happens to a record when servers with embedded stores meet. The server that is joined moves all its records
+    to etcd. The server that joins gives up its own store, if it may."""
+
+    MOVED = enum.auto()
+    PROTECTED = enum.auto()
+    """The record is moved too, and a server that has one does not give up its store."""
+
+
+class Standby(enum.Enum):
+    """Whether a standby cluster copies a record from the active one."""
+
+    NOT_COPIED = enum.auto()
+    COPIED = enum.auto()
+    TWO_WAY = enum.auto()
+    """People can also write and delete the record on the standby, and the newer change wins."""
+
+
+class OnDelete(enum.Enum):
+    """What happens to a record when a job or a channel that it names is deleted."""
+
+    UNRELATED = enum.auto()
+    """The record names none."""
+    REFUSED = enum.auto()
+    """The deletion is refused while the record names it."""
+    DELETED = enum.auto()
+    """The record has the same name, and is deleted in the same commit."""
+    DELETED_LATER = enum.auto()
+    """The leader deletes the record once it has no more use for it."""
+    KEPT = enum.auto()
+    """The record stays, because it describes the past, or also applies to a later job or channel of that name."""
+
+
+@dataclass(frozen=True)
+class DeletedWithLast:
+    """The record is deleted together with the last of the jobs or channels that `names` returns for it."""
+
+    names: Callable[[Any], Sequence[str]]
+
+
+@dataclass(frozen=True)
+class LifeCycle:
+    """The questions that each kind of record must answer. None has a default, so that none can be overlooked."""
+
+    backup: Backup
+    growth: Growth
+    standby: Standby
+    job: OnDelete | DeletedWithLast
+    channel: OnDelete | DeletedWithLast
+
+
+# ---- The forms of keys. Each class builds and parses one form.
+
+Id = TypeVar("Id")
+Record = TypeVar("Record")
+
+
+class RecordKind(ABC, Generic[Id, Record]):
+    """One kind of record. `name` is the first part of its keys. With `mirrored`, servers keep all records of the kind
+    in memory. After a clock was ahead, `correct_times` returns a record without times later than the given one (ns).
+
+    Keys need a keyspace, which a kind gets from `Keys`. Called with what identifies a record, it then returns the
+    record's key."""
+
+    def __init__(
+        self,
+        path: str,
+        record: type[Record],
+        life_cycle: LifeCycle,
+        *,
+        mirrored: bool = True,
+        correct_times: Callable[[Record, int], Record] | None = None,
+    ) -> None:
+        self.name = path.partition("/")[0]
+        self.life_cycle = life_cycle
+        self.mirrored = mirrored
+        self.correct_times = correct_times
+        self.decode = msgspec.json.Decoder(record).decode
+        self._relative_path = path
+        self._root: str | None = None
+
+    @functools.cached_property
+    def _path(self) -> str:
+        assert self._root is not None, "a key needs a keyspace: take the kind from `Keys.of`"
+        return self._root + self._relative_path
+
+    def under(self, root: str) -> Self:
+        """Return this kind in the keyspace whose keys begin with `root`."""
+        kind = copy.copy(self)
+        kind._root = root
+        return kind
+
+    @abstractmethod
+    def key(self, id: Id) -> str:
+        """Return the key of the record that a mirror holds under `id`."""
+
+    @abstractmethod
+    def id(self, name: str, rest: str) -> Id:
+        """Return what identifies a record, from the second and the third part of its key."""
+
+
+class Single(RecordKind[None, Record]):
+    """`KIND`: there is only one such record."""
+
+    def __call__(self) -> str:
+        return self._path
+
+    def key(self, id: None) -> str:
+        return self._path
+
+    def id(self, name: str, rest: str) -> None:
+        return None
+
+
+class Named(RecordKind[str, Record]):
+    """`KIND/NAME`, for names that are checked when they are made."""
+
+    def __call__(self, name: str) -> str:
+        return f"{self._path}/{name}"
+
+    def key(self, id: str) -> str:
+        return self(id)
+
+    def id(self, name: str, rest: str) -> str:
+        return name
+
+
+class Quoted(RecordKind[str, Record]):
+    """`KIND/NAME`, for names with any characters: nodes, paths, concurrency groups."""
+
+    def __call__(self, name: str) -> str:
+        return f"{self._path}/{quote(name, safe='')}"
+
+    def key(self, id: str) -> str:
+        return self(id)
+
+    def id(self, name: str, rest: str) -> str:
+        return unquote(name)
+
+
+class Numbered(RecordKind[tuple[str, int], Record]):
+    """`KIND/JOB/NUMBER`. The number has 20 digits, so that keys sort by it."""
+
+    def __call__(self, job: str, number: int) -> str:
+        return f"{self._path}/{job}/{number:020d}"
+
+    def prefix(self, job: str) -> str:
+        """Return what the keys of a job's records start with."""
+        return f"{self._path}/{job}/"
+
+    def key(self, id: tuple[str, int]) -> str:
+        return self(*id)
+
+    def id(self, name: str, rest: str) -> tuple[str, int]:
+        return name, int(rest)
+
+
+class Labelled(RecordKind[tuple[str, str], Record]):
+    """`KIND/JOB/LABEL`. Receipts have their caller in the place of the job."""
+
+    def __call__(self, job: str, label: str) -> str:
+        return f"{self._path}/{job}/{label}"
+
+    def prefix(self, job: str) -> str:
+        """Return what the keys of a job's records start with."""
+        return f"{self._path}/{job}/"
+
+    def key(self, id: tuple[str, str]) -> str:
+        return self(*id)
+
+    def id(self, name: str, rest: str) -> tuple[str, str]:
+        return name, rest
+
+
+class OfExecution(RecordKind[Key, Record]):
+    """`KIND/JOB/EXECUTION`."""
+
+    def __call__(self, execution: Key) -> str:
+        job, group, attempt, node = execution
+        return f"{self._path}/{job}/{execution_id(group, attempt, node)}"
+
+    def key(self, id: Key) -> str:
+        return self(id)
+
+    def id(self, name: str, rest: str) -> Key:
+        group, attempt, node = parse_execution_id(rest)
+        return name, group, attempt, node
+
+
+AnyKind = RecordKind[Any, Any]

@@ -1,0 +1,452 @@
+"""An in-memory copy of the store's records, kept up to date by a watch. Every server has one; the API reads from it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final, Generic, TypeVar
+
+import msgspec
+
+from dkronpy.core.model.auth.credentials import Link, LinkSecret
+from dkronpy.core.model.cluster_zone import ClusterZone
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.limits import Limits
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
+from dkronpy.core.model.references import Reference, references
+from dkronpy.core.model.runs.execution import Execution, execution_id
+from dkronpy.core.options import executors
+from dkronpy.core.schedule.zones import share_zone
+from dkronpy.storage.catalog import rollback
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
+from dkronpy.storage.store.contract import Compacted, Entry, Event, Store, Unavailable
+
+log = logging.getLogger(__name__)
+
+Id = TypeVar("Id")
+Record = TypeVar("Record")
+
+_NO_JOB: Final = Job(name="")
+_SLICE = 5000
+"""Records that the first load processes before other tasks get a turn."""
+
+EMPTY: Final = (
+    "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
+    "cluster"
+)
+
+
+class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
+    """A record and the store's revision of it."""
+
+    value: Record
+    revision: int
+
+
+class Change(msgspec.Struct, frozen=True):
+    """A changed record: the name of its `kind`, the job's `name` ("" for single records), the last part of its `key`
+    (an execution's id, a trigger's group), and its values before and after (None: absent)."""
+
+    kind: str
+    name: str
+    key: str
+    old: Any
+    new: Any
+
+
+Listener = Callable[[Sequence[Change]], None]
+
+
+class ForeignValue(Exception):
+    """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
+
+
+def _decoded(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
+    try:
+        return kind.decode(value)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise ForeignValue(
+            f"{key} in the store is not dkronpy's ({error}): if a Dkron 1 keeps its keys there, choose another keyspace"
+        ) from error
+
+
+class Mirror:
+    """The records of one keyspace. Others only read it; `run` keeps it up to date until cancelled."""
+
+    def __init__(self, store: Store, keys: Keys) -> None:
+        self._store = store
+        self.keys = keys
+        self._tables: dict[str, dict[Any, Versioned[Any]]] = {
+            kind.name: {} for kind in keys.kinds.values() if kind.mirrored
+        }
+        self.jobs = self.table(keys.job)
+        self.states = self.table(keys.state)
+        self.run_records = self.table(keys.run)
+        """By job and group."""
+        self.triggers = self.table(keys.trigger)
+        """By job and group."""
+        self.host_reports = self.table(keys.host_report)
+        """What hosts have reported about runs elsewhere, by job and id."""
+        self.pings = self.table(keys.ping)
+        self.kills = self.table(keys.kill)
+        self.clears = self.table(keys.clear)
+        self.imported = self.table(keys.imported)
+        self.backfills = self.table(keys.backfill)
+        """The newest backfill of each job that has had one."""
+        self.drains = self.table(keys.drain)
+        """By node."""
+        self.concurrency_groups = self.table(keys.concurrency_group)
+        """Those that are defined, by name."""
+        self.calendars = self.table(keys.calendar)
+        self.secrets = self.table(keys.secret)
+        self.sessions = self.table(keys.session)
+        """Also those that have expired."""
+        self.people = self.table(keys.person)
+        self.roles = self.table(keys.role)
+        """Those that are not built in."""
+        self.tokens = self.table(keys.token)
+        """Also those that have expired or were revoked."""
+        self.executors = self.table(keys.executor)
+        """Those that packages on the nodes have."""
+        self.activity = self.table(keys.audit_entry)
+        """By id. Ids sort by the time of the entry."""
+
+        # Derived from the records above.
+        self.executions: dict[str, dict[Key, Versioned[Execution]]] = {}
+        """The executions of the runs that are still in the store, by job."""
+        self.dependents: dict[str, set[str]] = {}
+        """Names of the jobs that have this job as a parent."""
+        self.hash_ids: dict[str, set[str]] = {}
+        """Names of the jobs that have this `hash_id`."""
+        self.processors: dict[str, set[str]] = {}
+        """Names of the jobs that have this processor."""
+        self.references: dict[Reference, set[str]] = {}
+        """Names of the jobs that rely on this."""
+        self.jobs_with_source = 0
+        """How many jobs have a `source`."""
+        self.outages: set[str] = set()
+        """Names of the jobs that are in an outage."""
+        self.links: dict[str, dict[str, Versioned[Link]]] = {}
+        """Signed links, by job and id."""
+
+        self.revision = 0
+        self.deleted = 0
+        """The time (ns) of the newest deletion of a job that the watch has shown."""
+        self.loaded = asyncio.Event()
+        self.healthy = False
+        """Whether the watch is connected. If so, the mirror lags behind the store only by the watch's delay; if not, it
+        is as old as `last_change`."""
+        self.gaps = 0
+        """How many times the watch was interrupted and everything loaded again. Each time, listeners may have missed
+        edits."""
+        self.rollback: rollback.Rollback | None = None
+        """What the store lost when it was restored to an older state, until a leader has written it back."""
+        self._emptied = False
+        self._renumbered = False
+        """Whether the store has moved since the watch began."""
+        self._retry = asyncio.Event()
+        self.last_change = 0
+        """When (ns) the store was last read or reported a change. While a server leads, its lease changes each
+        second."""
+        self._listeners: list[tuple[Listener, frozenset[str]]] = []
+        self._waiters: list[tuple[int, asyncio.Future[None]]] = []
+
+    def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
+        """Return all records of a kind that is mirrored."""
+        return self._tables[kind.name]
+
+    def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
+        """Return a record of any kind that is mirrored."""
+        return self._tables[kind.name].get(id)
+
+    @property
+    def node_limits(self) -> dict[str, Limits]:
+        """The limits of the nodes that have some, by name."""
+        return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
+
+    @property
+    def cursor(self) -> Versioned[Cursor] | None:
+        return self.get(self.keys.cursor, None)
+
+    @property
+    def pause(self) -> Versioned[Pause] | None:
+        return self.get(self.keys.pause, None)
+
+    @property
+    def settings(self) -> Versioned[ClusterSettings] | None:
+        return self.get(self.keys.settings, None)
+
+    @property
+    def zone(self) -> ClusterZone | None:
+        """The cluster's time zone; None until a leader has recorded it."""
+        return None if (stored := self.get(self.keys.zone, None)) is None else stored.value
+
+    @property
+    def link_secret(self) -> Versioned[LinkSecret] | None:
+        return self.get(self.keys.link_secret, None)
+
+    @property
+    def epoch(self) -> Versioned[Epoch] | None:
+        return self.get(self.keys.epoch, None)
+
+    @property
+    def fault(self) -> str | None:
+        """Why the mirror may be out of date, as a message for people."""
+        if self.healthy:
+            return None
+        return EMPTY if self._emptied else "the store can't be read"
+
+    async def without(self, kind: RecordKind[Id, Record], id: Id) -> None:
+        """Wait until there is no such record: the leader deletes a request once it is carried out."""
+        gone = asyncio.Event()
+        unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set(), kind)
+        try:
+            if self.get(kind, id) is not None:
+                await gone.wait()
+        finally:
+            unsubscribe()
+
+    def in_flight(self) -> Iterator[Execution]:
+        """Yield every execution that has not ended."""
+        for runs in self.executions.values():
+            for execution in runs.values():
+                if not execution.value.state.final:
+                    yield execution.value
+
+    def subscribe(self, listener: Listener, *kinds: AnyKind) -> Callable[[], None]:
+        """Call `listener` with every batch of changes from now on; with `kinds`, only with the changes of these.
+        Return a function that ends this."""
+        entry = listener, frozenset(kind.name for kind in kinds)
+        self._listeners.append(entry)
+        return lambda: self._listeners.remove(entry)
+
+    async def reached(self, revision: int) -> None:
+        """Wait until the mirror shows everything committed up to `revision`."""
+        if self.revision >= revision:
+            return
+        future = asyncio.get_running_loop().create_future()
+        self._waiters.append((revision, future))
+        await future
+
+    def retry_now(self) -> None:
+        """If the store could not be read, try again without the usual delay."""
+        self._retry.set()
+
+    def renumber(self, revision_of: Callable[[str], int], revision: int) -> None:
+        """Follow the store to a copy that has just the records of this mirror at `revision`. `revision_of` returns the
+        revision of a key there. Nothing is read again, and listeners miss nothing."""
+        for name, table in self._tables.items():
+            key = self.keys.kinds[name].key
+            for id, record in table.items():
+                table[id] = Versioned(record.value, revision_of(key(id)))
+        for (job, _), run in self.run_records.items():
+            self._set_executions(job, run, run)
+        for (job, id), link in self.table(self.keys.link).items():
+            self.links[job][id] = link
+        self.revision, self._renumbered = revision, True
+        self._wake()
+
+    async def run(self) -> None:
+        """Load everything, then follow the watch. Load again when the watch can't be resumed."""
+        delay = 0.1
+        while True:
+            self._retry.clear()
+            try:
+                await self._load()
+                delay = 0.1
+                await self._follow()
+            except Compacted as error:
+                log.warning("loading everything from the store again: %s", error)
+            except Unavailable as error:
+                self.healthy = False
+                log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(delay):
+                        await self._retry.wait()
+                delay = min(delay * 2, 5.0)
+            finally:
+                self.healthy = False
+
+    async def _follow(self) -> None:
+        """Apply what the watch shows, also after `renumber`. Raises Compacted and Unavailable."""
+        epoch = self.keys.epoch()
+        while True:
+            self._renumbered = False
+            try:
+                async for events in self._store.watch(self.keys.root, self.revision):
+                    if epoch in {event.key for event in events if event.value is None}:
+                        raise Compacted("the store was emptied")
+                    self._apply(events)
+                return
+            except Compacted:
+                if not self._renumbered:
+                    raise
+
+    async def _load(self) -> None:
+        entries: list[Entry] = []
+        first: int | None = None
+        for kind in self._tables:
+            after = ""
+            while True:
+                page = await self._store.list(self.keys.root + kind, after=after, limit=5000)
+                first = page.revision if first is None else first
+                entries.extend(page.entries)
+                if not page.more:
+                    break
+                after = page.entries[-1].key
+        events = [Event(entry.key, entry.value, entry.revision) for entry in entries]
+        if self.loaded.is_set():
+            seen = {entry.key: entry for entry in entries}
+            emptied = self.epoch is not None and self.keys.epoch() not in seen
+            if emptied and not self._emptied:
+                log.error("%s", EMPTY)
+            self._emptied = emptied
+            if emptied:
+                raise Unavailable(EMPTY)
+            self._note_rollback(seen)
+            self.gaps += 1
+            gone = [
+                key
+                for name, table in self._tables.items()
+                for key in map(self.keys.kinds[name].key, table)
+                if key not in seen
+            ]
+            self._apply([*(Event(key, None, first or 0) for key in gone), *events])
+        else:  # The mirror has no readers yet. Other tasks get turns, so that the process can still be stopped.
+            for start in range(0, len(events), _SLICE):
+                self._apply(events[start : start + _SLICE])
+                await asyncio.sleep(0)
+        self.revision = first or 0
+        self.healthy = True
+        self._wake()
+        self.loaded.set()
+
+    def _note_rollback(self, entries: Mapping[str, Entry]) -> None:
+        """Remember what the store has lost, if it was restored to an older state."""
+        if self.cursor is None:
+            return
+        keys = self.keys
+        current: dict[str, rollback.Current] = {keys.run(*id): run.value for id, run in self.run_records.items()}
+        current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
+        for name, backfill in self.backfills.items():
+            state, known = entries.get(keys.state(name)), self.states.get(name)
+            if state is not None and known is not None:
+                old = _decoded(keys.state, state.key, state.value)
+                if old.backfill != known.value.backfill:
+                    current[keys.backfill(name)] = backfill.value
+                    current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
+        entry = entries.get(keys.cursor())
+        cursor = None if entry is None else _decoded(keys.cursor, entry.key, entry.value)
+        lost = rollback.compare(keys, self.cursor.value, cursor, current, entries, self.last_change)
+        self.rollback = lost or self.rollback
+
+    def _apply(self, events: Sequence[Event]) -> None:
+        changes: list[Change] = []
+        for event in events:
+            changes += self._set(event)
+        if events:
+            self.revision = max(self.revision, events[-1].revision)
+            self.last_change = time.time_ns()
+        if changes:
+            changed = {change.kind for change in changes}
+            for listener, kinds in tuple(self._listeners):
+                if not kinds:
+                    listener(changes)
+                elif not kinds.isdisjoint(changed):
+                    listener([change for change in changes if change.kind in kinds])
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiters:
+            due = [future for revision, future in self._waiters if revision <= self.revision]
+            self._waiters = [waiter for waiter in self._waiters if waiter[0] > self.revision]
+            for future in due:
+                if not future.done():
+                    future.set_result(None)
+
+    def _set(self, event: Event) -> Sequence[Change]:
+        kind_name, name, rest = self.keys.split(event.key)
+        kind: AnyKind | None = self.keys.kinds.get(kind_name)
+        if kind is None:
+            return ()
+        record: Any = None if event.value is None else _decoded(kind, event.key, event.value)
+        if not kind.mirrored:  # only passed on to the listeners
+            if kind is self.keys.edit and record is not None and record.job is None:
+                self.deleted = max(self.deleted, record.since)
+            return () if record is None else (Change(kind_name, name, rest, None, record),)
+        new = None if record is None else Versioned(record, event.revision)
+        old = _replace(self._tables[kind_name], kind.id(name, rest), new)
+        before = None if old is None else old.value
+        match kind_name:
+            case "runs":
+                return self._set_executions(name, old, new)
+            case "jobs":
+                self._index_job(name, before or _NO_JOB, record or _NO_JOB)
+            case "states" if record is not None and record.outage is not None and not record.outage.ended:
+                self.outages.add(name)
+            case "states":
+                self.outages.discard(name)
+            case "links":
+                _replace(self.links.setdefault(name, {}), rest, new)
+                if not self.links[name]:
+                    del self.links[name]
+            case "executors":
+                executors.share(name, record)
+            case "timezone":
+                share_zone(record)
+            case _:
+                pass
+        # The values count, too: after the store was restored, a revision may come again with another value.
+        return () if old == new else (Change(kind_name, name, rest, before, record),)
+
+    def _set_executions(
+        self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
+    ) -> list[Change]:
+        """Replace the executions of one run. Return a change for each execution that differs."""
+        executions = self.executions.setdefault(job, {})
+        old = {} if before is None else {(key := e.key): executions.pop(key).value for e in before.value.executions}
+        new = {} if after is None else {execution.key: execution for execution in after.value.unpacked()}
+        if after is not None:
+            for key, execution in new.items():
+                executions[key] = Versioned(execution, after.revision)
+        if not executions:
+            del self.executions[job]
+        pairs = [(key, old.get(key), new.get(key)) for key in {**old, **new}]
+        kind = self.keys.run.name
+        return [Change(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
+
+    def _index_job(self, name: str, old: Job, new: Job) -> None:
+        """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
+        self.jobs_with_source += bool(new.source) - bool(old.source)
+        if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
+            _index(self.dependents, name, {*old.parents}, {*new.parents})
+        if old.hash_id != new.hash_id:
+            _index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
+        if old.processors or new.processors:
+            _index(self.processors, name, {*old.processors}, {*new.processors})
+        _index(self.references, name, set() if old is _NO_JOB else references(old), references(new))
+
+
+def _index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
+    """Move a job in an index from the keys that it had to those that it has now."""
+    for key in before - after:
+        jobs = index[key]
+        jobs.discard(job)
+        if not jobs:
+            del index[key]
+    for key in after - before:
+        index.setdefault(key, set()).add(job)
+
+
+def _replace(table: dict[Id, Versioned[Record]], id: Id, new: Versioned[Record] | None) -> Versioned[Record] | None:
+    old = table.get(id)
+    if new is not None:
+        table[id] = new
+    elif old is not None:
+        del table[id]
+    return old

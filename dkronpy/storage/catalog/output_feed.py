@@ -1,0 +1,34 @@
+"""Tells readers in this process that more output of an execution has been stored."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Generator
+from contextlib import contextmanager
+
+from dkronpy.core.model.nodes.order import Key
+
+
+class OutputFeed:
+    """Connects the task that stores output (`grew`) with those that read it (`follow`)."""
+
+    def __init__(self) -> None:
+        self._followers: dict[Key, set[asyncio.Event]] = {}
+
+    def grew(self, key: Key) -> None:
+        """Report that more output of the execution is stored, or that it has ended."""
+        for event in self._followers.get(key, ()):
+            event.set()
+
+    @contextmanager
+    def follow(self, key: Key) -> Generator[asyncio.Event]:
+        """Give an event that is set whenever the execution's output grows. Clear it before you read."""
+        event = asyncio.Event()
+        followers = self._followers.setdefault(key, set())
+        followers.add(event)
+        try:
+            yield event
+        finally:
+            followers.discard(event)
+            if not followers:
+                self._followers.pop(key, None)

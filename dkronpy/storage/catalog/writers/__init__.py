@@ -1,0 +1,1 @@
+"""The writers of the records that belong to no feature."""

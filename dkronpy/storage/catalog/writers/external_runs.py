@@ -1,0 +1,316 @@
+"""Writes what hosts report about the runs of external jobs."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import zlib
+from collections.abc import Callable, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.requests import RunSpec
+from dkronpy.core.model.runs.common_cause import EXAMINED, common_cause
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, Reason, State, Trigger
+from dkronpy.core.model.runs.external_runs import HostReport, Ping, PingKey
+from dkronpy.core.planner.board import KEPT
+from dkronpy.core.planner.external_runs import ended, most_early
+from dkronpy.core.planner.results import MAX_ERROR, finished
+from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.values.fields import MAX_TEXT
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.catalog.writing import JobError, JobNotFound, RunsHere, Writer, guard
+from dkronpy.storage.history.contract import History, HistoryError, Query
+from dkronpy.storage.store.contract import Operation, Put, Store
+
+log = logging.getLogger(__name__)
+
+# ---- Reports and output. Any server can store them, also while nobody leads.
+
+GROUP_OFFSET: Final = SECOND // 20
+"""A run gets a group up to this many ns after its start. That keeps it apart from a fire at the same time and from runs
+on other hosts."""
+AROUND: Final = 3600 * SECOND
+"""How far (ns) from its start a run is looked for in the history, because its host's clock may have been set."""
+_NEWEST: Final = 20
+"""Among how many executions the newest fire is looked for. The others are runs without a fire."""
+_PIECE: Final = 1 << 20
+"""How many bytes of output are copied at a time."""
+
+
+class ExternalRuns(Writer):
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], int], history: History, feed: OutputFeed
+    ) -> None:
+        super().__init__(store, mirror, now)
+        self._history = history
+        self._feed = feed
+
+    async def put(self, name: str, id: str, spec: RunSpec, *, by: str) -> Key:
+        """Store what a host reports about its run `id`, and return the key of the run's execution. Reports may come
+        late, repeatedly and in any order.
+
+        Raises JobNotFound, RunsHere, and HistoryError if the history is needed to recognise an old run."""
+        while True:
+            now = self._now()
+            known = self._known(name, id)
+            new = _report(spec, now, by)
+            if known is None:
+                job = self.external(name)
+                started = new.started or now
+                # A run stays in the store for some time after its end, so a newer one isn't in the history alone.
+                stored = await self._stored(name, id, started) if started < now - KEPT // 2 else None
+                if stored is not None:
+                    return await self._replace_lost(stored, new)
+                new = await self.placed(job, id, new)
+            else:
+                new = known.value.joined(new)
+                if not known.value.host:
+                    missed = await self._missed(self.external(name), new.local or new.started or now)
+                    new = msgspec.structs.replace(new, missed=missed)
+            key, place = (name, new.group, 1, new.host), self._keys.host_report(name, id)
+            early = None if known is None or known.value.host else (name, new.group, 1, "")
+            if early is not None:
+                await self._copy_output(early, key)
+            if new.failed and (known is None or known.value.finished is None):
+                said = spec.error.encode(errors="replace") or await self.end_of_output(name, new)
+                new = msgspec.structs.replace(new, cause=common_cause(said, new.host))
+            if known is not None and new == known.value:
+                if await self._confirm(place, known):
+                    return key
+            elif await self._commit([guard(place, known)], [Put(place, encode(new))]) is not None:
+                if early is not None:  # more may have arrived before the commit
+                    await self._copy_output(early, key)
+                    await self._history.write([Execution(*early)], [])  # output can only be deleted with its execution
+                    await self._history.rewrite(name, {early: None})
+                return key
+
+    async def put_output(self, name: str, id: str, offset: int, data: bytes) -> Key:
+        """Store part of a run's output, and return the key of the run's execution. The output may arrive before the
+        first report of the run. Then the key is preliminary. Raises what `put` raises."""
+        while True:
+            known = self._known(name, id)
+            if known is None:
+                job = self.external(name)
+                stored = await self._stored(name, id)
+                if stored is None:
+                    now, place = self._now(), self._keys.host_report(name, id)
+                    report = HostReport(self._group(job, id, now), max(now, job.created))
+                    await self._commit([guard(place, None)], [Put(place, encode(report))])
+                    continue
+                key = stored.key
+            else:
+                key = (name, known.value.group, 1, known.value.host)
+            await self._history.write_output(OutputChunk(*key, offset, data))
+            self._feed.grew(key)
+            # If the host is known by now, the output has to be stored under its name.
+            if key[3] or await self._confirm(self._keys.host_report(name, id), known):
+                return key
+
+    async def end_of_output(self, name: str, report: HostReport) -> bytes:
+        """Return the bytes in which to look for the cause of a failure; none unless the history has the last one."""
+        if not report.output_size:
+            return b""
+        key = (name, report.group, 1, report.host)
+        try:
+            output = (await self._history.outputs([key], tail=EXAMINED)).get(key)
+        except HistoryError as error:
+            log.warning("can't look for the cause of a failure: %s", error, extra={"job": name})
+            return b""
+        return output.data if output is not None and output.size >= report.output_size else b""
+
+    def _known(self, name: str, id: str) -> Versioned[HostReport] | None:
+        """Return what is known of a run. Raises JobNotFound."""
+        if name not in self._mirror.jobs:
+            raise JobNotFound(name)
+        return self._mirror.host_reports.get((name, id))
+
+    def external(self, name: str) -> Job:
+        """Return a job that runs elsewhere. Raises JobNotFound, RunsHere."""
+        job = self._mirror.jobs.get(name)
+        if job is None:
+            raise JobNotFound(name)
+        if not job.value.external:
+            raise RunsHere(name, job.value.executor)
+        return job.value
+
+    async def placed(self, job: Job, id: str, report: HostReport) -> HostReport:
+        """Return the first report of a run with its group, and the missed fire that it makes up for."""
+        started = report.started or report.finished or report.at
+        missed = await self._missed(job, report.local or started)
+        at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead
+        return msgspec.structs.replace(report, group=self._group(job, id, started), at=at, missed=missed)
+
+    def _group(self, job: Job, id: str, started: int) -> int:
+        """Return a free group for a run."""
+        return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % GROUP_OFFSET)
+
+    async def _stored(self, name: str, id: str, started: int | None = None) -> Execution | None:
+        """Return the execution of the run `id` if it has left the store. `started` limits when it started."""
+        for execution in await self._history.find(id):
+            if execution.job == name and (started is None or abs(execution.group - started) <= AROUND):
+                return execution
+        return None
+
+    async def _replace_lost(self, execution: Execution, report: HostReport) -> Key:
+        """Let a late result replace the state `lost`."""
+        if execution.state is State.LOST and report.finished is not None:
+            await self._history.write([finished(execution, ended(execution.key, report))], [])
+            self._feed.grew(execution.key)
+        return execution.key
+
+    async def _missed(self, job: Job, started: int) -> int:
+        """Return the group of the newest fire before this start if it was missed, or 0."""
+        state = self._mirror.states.get(job.name)
+        if state is None or (missed := state.value.last_missed) is None:
+            return 0
+        if missed < max(state.value.last_success or 0, state.value.last_error or 0) <= started:
+            return 0  # the job has run since
+        latest = started + min(TOLERANCE, most_early(readable_schedule(job), job, started))
+        runs = self._mirror.executions.get(job.name, {}).values()
+        if any(run.value.waits and run.value.fire <= latest for run in runs):
+            return 0  # the run belongs to a fire that waits for it
+        query = Query(job=job.name, until=latest)
+        try:
+            page = await self._history.query(query, limit=_NEWEST)
+        except HistoryError:
+            return 0  # the run is recorded all the same, and the fire stays missed
+        newest = next((e for e in page.executions if e.trigger is Trigger.SCHEDULE), None)
+        alone = newest is not None and newest.state is State.MISSED and newest.count == 1
+        return newest.group if newest is not None and alone and newest.reason == Reason.NO_REPORT else 0
+
+    async def _copy_output(self, old: Key, new: Key) -> None:
+        """Copy output that arrived before the name of the host."""
+        await self._history.catch_up()
+        offset = 0
+        while (piece := await self._history.output(*old, offset=offset, limit=_PIECE)).data:
+            await self._history.write_output(OutputChunk(*new, piece.start, piece.data))
+            offset = piece.start + len(piece.data)
+
+
+def _report(spec: RunSpec, now: int, by: str) -> HostReport:
+    """Return what the host says, with times by the servers' clock. `now` is the time (ns) when it arrived."""
+    ahead = 0 if spec.now is None else spec.now - now
+    if abs(ahead) <= TOLERANCE:  # it may also have been on its way for that long
+        ahead = 0
+    ahead = max(ahead, (spec.started_at or 0) - now, (spec.finished_at or 0) - now)  # nothing lies in the future
+    started = None if spec.started_at is None else max(spec.started_at - ahead, 0)
+    end = None if spec.finished_at is None else max(spec.finished_at - ahead, started or 0)
+    return HostReport(
+        group=0,
+        at=now,
+        host=spec.host,
+        started=started,
+        local=(spec.started_at or 0) if ahead else 0,
+        finished=end,
+        exit_code=spec.exit_code,
+        error=_shortened(spec.error),
+        output_size=spec.output_size,
+        usage=spec.usage,
+        command=spec.command[:MAX_TEXT],
+        by=by,
+    )
+
+
+def _shortened(error: str) -> str:
+    """Leave out the middle of a long error. If it is what a program wrote, its end says the most."""
+    half = MAX_ERROR // 2
+    return error if len(error) <= MAX_ERROR else f"{error[: half - 1]}…{error[-half:]}"
+
+
+# ---- Ping URLs, and what their calls report.
+
+
+class PingNotFound(JobError):
+    """No job has this key."""
+
+    def __init__(self) -> None:
+        super().__init__("", "there is no such ping URL: it is mistyped, or was renewed")
+
+
+class Pings(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], runs: ExternalRuns) -> None:
+        super().__init__(store, mirror, now)
+        self._runs = runs
+        self._jobs: dict[str, str] = {}
+        """The job of each key."""
+        mirror.subscribe(self._changed, mirror.keys.ping)
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            if change.old is not None:
+                self._jobs.pop(change.old.key, None)
+            if change.new is not None:
+                self._jobs[change.new.key] = change.name
+
+    async def key(self, name: str, *, by: str, renew: bool = False) -> str:
+        """Return the key in a job's ping URL. With `renew`, make a new one, and the old one no longer works. Raises
+        JobNotFound, RunsHere."""
+        job = self._runs.external(name)
+
+        def make(old: PingKey | None) -> PingKey:
+            if old is not None and old.since >= job.created and not renew:
+                return old
+            return PingKey(secrets.token_hex(16), max(self._now(), job.created), by)
+
+        _, made = await self._update(
+            self._keys.ping,
+            name,
+            make,
+            lambda old, _: self._audit(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
+        )
+        return made.key
+
+    async def ping(self, key: str, run: str, make: Callable[[int], Ping], output: bytes) -> None:
+        """Store a ping that came now. `run` tells overlapping runs apart; if it is empty, the ping belongs to the job's
+        newest run, or begins a new one. `output` is the end of what it was sent with. Raises PingNotFound, RunsHere."""
+        while True:
+            name = self._jobs.get(key, "")
+            ping_key = self._mirror.pings.get(name)
+            if ping_key is None or ping_key.value.key != key:
+                raise PingNotFound
+            try:
+                job = self._runs.external(name)
+            except JobNotFound:
+                raise PingNotFound from None
+            if ping_key.value.since < job.created:
+                raise PingNotFound
+            ping = make(self._now())
+            id = f"ping-{run}" if run else ping_key.value.last
+            last = self._mirror.host_reports.get((name, id))
+            guards, operations = [guard(self._keys.ping(name), ping_key)], list[Operation]()
+            if not run and (ping.start or ping.end) and ping.begins(None if last is None else last.value):
+                if last is not None and last.value.finished is None:
+                    error = "the next run started before this one had reported its end"
+                    guards.append(guard(self._keys.host_report(name, id), last))
+                    lost = msgspec.structs.replace(last.value, lost=error)
+                    operations.append(Put(self._keys.host_report(name, id), encode(lost)))
+                id, last = f"ping-{secrets.token_hex(8)}", None
+                operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(ping_key.value, last=id))))
+            report = ping.added_to(None if last is None else last.value)
+            if report is None:
+                if await self._confirm(self._keys.ping(name), ping_key):
+                    return
+                continue
+            if last is None:
+                report = await self._runs.placed(job, id, report)
+            if report.failed:  # its host is only an address, which several machines may share
+                cause = common_cause(output or await self._runs.end_of_output(name, report), node="")
+                report = msgspec.structs.replace(report, cause=cause)
+            place = self._keys.host_report(name, id)
+            guards.append(guard(place, last))
+            if await self._commit(guards, [*operations, Put(place, encode(report))]) is not None:
+                break
+        if output:
+            try:
+                await self._runs.put_output(name, id, report.output_size - len(output), output)
+            except HistoryError as error:
+                log.warning("the output of a ping is lost: %s", error, extra={"job": name})

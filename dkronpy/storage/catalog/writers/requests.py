@@ -1,0 +1,322 @@
+"""Requests to the leader, which are stored until it has carried them out."""
+
+from __future__ import annotations
+
+import functools
+import secrets
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.model.auth.credentials import Link, LinkOwner, LinkSecret, is_signed, signature
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.parameter import given
+from dkronpy.core.model.records import Backfill, Clear, Deed, KillRecord, TriggerRecord
+from dkronpy.core.model.requests import LinkSpec, given_with
+from dkronpy.core.model.runs.execution import Execution, Trigger, execution_id
+from dkronpy.core.planner.triggers import requests
+from dkronpy.core.values.differences import FieldValues, concealed
+from dkronpy.core.values.times import rfc3339
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.mirror import Mirror, Versioned
+from dkronpy.storage.catalog.writing import JobError, JobNotFound, Writer, check_startable, guard
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
+
+# ---- Running a job, ending an execution, deleting a job's history.
+
+GROUP_OFFSET = 1_000_000
+"""A trigger for a later time gets a group up to this many ns after that time. This keeps it apart from a scheduled fire
+at the same time and from cancelled triggers."""
+
+
+class Requests(Writer):
+    async def trigger(
+        self,
+        name: str,
+        make: Callable[[Job, int], TriggerRecord],
+        *,
+        guards: Sequence[Guard] = (),
+        beside: Sequence[Operation] = (),
+        source: str = "",
+    ) -> int | None:
+        """Request a run, and return its group. `make` returns the trigger for the job and the time (ns).
+
+        The operations in `beside` are part of the same commit, which needs the `guards` to hold. If guards are given
+        and the commit conflicts, return None. The act's detail begins with `source`. Raises JobNotFound, CannotStart
+        and what `make` raises."""
+        while True:
+            job = self._mirror.jobs.get(name)
+            if job is None:
+                raise JobNotFound(name)
+            check_startable(job.value)
+            now = self._now()
+            record = _dated_after_job(make(job.value, now), job.value)
+            group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
+            key = self._keys.trigger(name, group)
+            all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
+            operations = [Put(key, encode(record)), *beside, self._ran(name, group, record, source)]
+            if await self._commit(all_guards, operations, Deed(name, str(group))) is not None:
+                return group
+            if guards:
+                return None
+
+    def _ran(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
+        planned = f"for {rfc3339(record.at)}" if record.planned else ""
+        detail = ": ".join(filter(None, (source, planned, record.description)))
+        action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
+        return self._audit(record.by, action, kind, name, run=str(group), detail=detail)
+
+    async def reached(self, name: str, group: int) -> None:
+        """Return once the mirror shows this run, if the store has it: as a trigger or in flight."""
+        for key in (self._keys.trigger(name, group), self._keys.run(name, group)):
+            if (entry := await self._store.get(key)) is not None:
+                return await self._mirror.reached(entry.revision)
+
+    async def cancel(self, name: str, group: int, *, by: str) -> None:
+        """Request the cancellation of a trigger whose run has not started yet."""
+        await self.kill((name, group, 0, ""), by=by)
+
+    async def count(self, name: str, executions: Iterable[Execution]) -> None:
+        """Request that imported runs are counted in the job's figures. Returns once a leader has done so. Raises
+        JobNotFound."""
+        kind = self._keys.imported
+        for request in requests(executions):
+            while True:
+                await self._mirror.without(kind, name)
+                if (job := self._mirror.jobs.get(name)) is None:
+                    raise JobNotFound(name)
+                guards = [guard(self._keys.job(name), job), Guard(kind(name), 0)]
+                if await self._commit(guards, [Put(kind(name), encode(request))]) is not None:
+                    break
+        await self._mirror.without(kind, name)
+
+    async def kill(self, execution: Key, *, by: str) -> None:
+        """Request the end of an execution in flight. If that is requested already, keep that request."""
+        job, group, attempt, node = execution
+        id = execution_id(group, attempt, node)
+        await self._update(
+            self._keys.kill,
+            execution,
+            lambda old: old or KillRecord(self._now(), by),
+            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.RUN, job, run=id),
+        )
+
+    async def clear(self, name: str, *, by: str) -> None:
+        """Request that a job's history is deleted and its counters reset. Raises JobNotFound."""
+        if name not in self._mirror.jobs:
+            raise JobNotFound(name)
+        await self._update(
+            self._keys.clear,
+            name,
+            lambda _: Clear(self._now(), by),
+            lambda _, __: self._audit(by, Action.CLEARED, ObjectKind.JOB, name),
+        )
+
+
+def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
+    """Return the trigger, dated no earlier than its job: the clock of the server that wrote the job may be ahead."""
+    if record.asked >= job.since:
+        return record
+    at = max(record.at, job.since) if record.planned else record.at
+    return msgspec.structs.replace(record, asked=job.since, at=at)
+
+
+# ---- Running fires of the past.
+
+
+class Backfills(Writer):
+    async def put(
+        self, wanted: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None, left_out: Mapping[str, int]
+    ) -> bool:
+        """Start a backfill of a job. It replaces the record of the last one, which has ended. If the job or that record
+        has changed meanwhile, write nothing and return False. `left_out` counts the other fires of its range."""
+        name = job.value.name
+        key = self._keys.backfill(name)
+        audit = self._audit(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
+        guards = [guard(self._keys.job(name), job), guard(key, old)]
+        deed = Deed(name, str(wanted.since), left_out=dict(left_out))
+        return await self._commit(guards, [Put(key, encode(wanted)), audit], deed) is not None
+
+    async def cancel(self, name: str, *, by: str) -> Backfill | None:
+        """Cancel a job's backfill, so that it starts no more fires, and return it; None if there is none. Cancelling it
+        again changes nothing."""
+        _, backfill = await self._update(
+            self._keys.backfill,
+            name,
+            lambda old: (
+                old
+                if old is None or old.cancelled
+                else msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
+            ),
+            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.BACKFILL, name),
+        )
+        return backfill
+
+
+# ---- Signed links, with which a job can be run without an account.
+
+MAX_LINKS: Final = 100
+"""The most links of a job that have not expired."""
+_SWEPT: Final = 20
+"""Expired links of the job that are deleted when a new one is made."""
+
+
+class LinkNotFound(JobError):
+    """There is no such link, or its signature is wrong. The message does not say which."""
+
+    def __init__(self) -> None:
+        super().__init__("", "there is no such link: it is mistyped, or was revoked")
+
+
+class LinkExpired(JobError):
+    """The link has expired, has been used, or has ended with its owner."""
+
+
+Lapse = Callable[[str, Link], str]
+"""Says why a link of a job does not work for lack of its owner; empty if it does."""
+
+
+class Links(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], requests: Requests) -> None:
+        super().__init__(store, mirror, now)
+        self._requests = requests
+
+    def of(self, job: str) -> dict[str, Versioned[Link]]:
+        """Return the job's links by id, without those of an earlier job of the same name."""
+        links = self._mirror.links.get(job, {})
+        return {id: link for id, link in links.items() if self._is_current(job, link.value)}
+
+    def _is_current(self, job: str, link: Link) -> bool:
+        current = self._mirror.jobs.get(job)
+        return current is not None and link.since >= current.value.created
+
+    async def create(
+        self, job: str, spec: LinkSpec, *, by: str, owner: LinkOwner | None, usable: Container[str] = ()
+    ) -> tuple[str, Link]:
+        """Make a link. Return its id and its record. Its environment may only name the `usable` secrets.
+
+        Raises JobNotFound, SpecError for wrong parameters, JobError if the job has too many links."""
+        while True:
+            current = self._mirror.jobs.get(job)
+            if current is None:
+                raise JobNotFound(job)
+            env = given_with(usable, current.value.parameters, spec)
+            await self.secret()
+            now = max(self._now(), current.value.since)
+            old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][:_SWEPT]
+            if len(self.of(job)) - len(old) >= MAX_LINKS:
+                raise JobError("", f"the job has {MAX_LINKS} links already: revoke some")
+            id = secrets.token_hex(8)
+            link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env, owner=owner)
+            key = self._keys.link(job, id)
+            operations: list[Operation] = [Put(key, encode(link))]
+            operations += [Delete(self._keys.link(job, other)) for other in old]
+            values = _link_values(id, link)
+            operations.append(
+                self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
+            )
+            guards = [guard(self._keys.job(job), current), Guard(key, 0)]
+            if await self._commit(guards, operations, Deed(job, id)) is not None:
+                return id, link
+
+    def token(self, job: str, id: str, link: Link) -> str:
+        """Return the secret part of a link's path. Only who has created the link may learn it."""
+        secret = self._mirror.link_secret
+        assert secret is not None, "the first link has created the secret"
+        return f"{id}.{signature(secret.value, job, id, link)}"
+
+    async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
+        """Delete a link and return it as it was; None if there is none."""
+
+        def audit(old: Link | None, _: Link | None) -> Put:
+            assert old is not None, "only a change is audited"
+            values = _link_values(id, old)
+            return self._audit(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description, old=values)
+
+        old, new = await self._update(
+            self._keys.link, (job, id), lambda old: None if old is None or self._is_current(job, old) else old, audit
+        )
+        return old if new is None else None
+
+    async def take(self, job: str, id: str, *, by: str, owner: LinkOwner | None) -> Link | None:
+        """Give a link another owner, and return it; None if there is none. Its URL stays the same."""
+
+        def make(old: Link | None) -> Link | None:
+            if old is None or not self._is_current(job, old):
+                return old
+            return msgspec.structs.replace(old, by=by, owner=owner, taken_from=old.maker, lapse="", copied=False)
+
+        def audit(old: Link | None, _: Link | None) -> Put:
+            detail = f"took link {id} over from {old.by if old else ''}"
+            return self._audit(by, Action.CHANGED, ObjectKind.LINK, job, detail=detail)
+
+        _, link = await self._update(self._keys.link, (job, id), make, audit)
+        return link if link is not None and self._is_current(job, link) else None
+
+    async def settle(self, job: str, id: str, seen: Link, owner: LinkOwner, lapse: str) -> None:
+        """Store whose a link is and why it has lapsed, unless it has changed hands since it was `seen`."""
+
+        def make(old: Link | None) -> Link | None:
+            if old is None or (old.by, old.owner) != (seen.by, seen.owner):
+                return old
+            return msgspec.structs.replace(old, owner=owner, lapse=lapse, copied=False)
+
+        if make(seen) != seen:
+            await self._update(self._keys.link, (job, id), make)
+
+    def check(self, job: str, token: str, lapse: Lapse) -> Link:
+        """Return the link that a token belongs to. Raises LinkNotFound, and LinkExpired if it can't be used any
+        more."""
+        return self._checked(job, token, lapse)[1].value
+
+    async def use(self, job: str, token: str, lapse: Lapse) -> int:
+        """Run the link's job and return the group. The commit that requests the run also counts the use, so a
+        single-use link starts only one run, even if several servers get it at once.
+
+        Raises LinkNotFound, LinkExpired, and what `Requests.trigger` raises."""
+        while True:
+            id, stored = self._checked(job, token, lapse)
+            link, key = stored.value, self._keys.link(job, id)
+            used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
+            group = await self._requests.trigger(
+                job,
+                functools.partial(_trigger, id, link),
+                guards=[guard(key, stored)],
+                beside=[Put(key, encode(used))],
+                source=f"made by {link.maker}" + (f", taken over by {link.by}" if link.by != link.maker else ""),
+            )
+            if group is not None:
+                return group
+
+    def _checked(self, job: str, token: str, lapse: Lapse) -> tuple[str, Versioned[Link]]:
+        id, _, signed = token.partition(".")
+        link, secret = self.of(job).get(id), self._mirror.link_secret
+        if link is None or secret is None or not is_signed(secret.value, job, id, link.value, signed):
+            raise LinkNotFound
+        if (fault := link.value.fault(self._now())) is not None:
+            raise LinkExpired("", fault)
+        if lapse(job, link.value):  # users of a link don't learn who its owner is
+            raise LinkExpired("", "the link has ended with its owner's access: ask an administrator to take it over")
+        return id, link
+
+    async def secret(self) -> LinkSecret:
+        """Return the secret that signs links. The first call creates it."""
+        _, secret = await self._update(
+            self._keys.link_secret, None, lambda old: old or LinkSecret(secrets.token_hex(32), self._now())
+        )
+        return secret
+
+
+def _link_values(id: str, link: Link) -> FieldValues:
+    """Return what acts keep of a link."""
+    expires = rfc3339(link.expires)
+    return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": concealed(link.env)}
+
+
+def _trigger(id: str, link: Link, job: Job, now: int) -> TriggerRecord:
+    """Return the trigger for one use of a link."""
+    env = given(job.parameters, {}, link.env)
+    return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)

@@ -1,0 +1,245 @@
+"""Secrets in the store."""
+
+from __future__ import annotations
+
+import base64
+import functools
+import os
+from collections.abc import Callable, Sequence
+from typing import Any, Final, Protocol, TypeVar, cast
+
+import msgspec
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.model.auth.credentials import SecretRecord, no_secret
+from dkronpy.core.values.differences import Concealed, FieldValues
+from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.kinds import RecordKind
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords, WriteHooks
+from dkronpy.storage.store.contract import Store
+
+# ---- Encryption, with keys that only the servers have.
+
+_NONCE = 12
+
+
+class NoKey(Exception):
+    """The servers have no key, or none of their keys opens a secret."""
+
+
+class Sealing:
+    """Seals with the first of `keys`, which all servers have. Opens with any of them or of `old_keys`, which only this
+    server has. `name` says whose secret it is: it can't be opened under another name."""
+
+    def __init__(self, keys: Callable[[], Sequence[bytes]], old_keys: Callable[[], Sequence[bytes]] = tuple) -> None:
+        self._keys = keys
+        self._old_keys = old_keys
+
+    def seal(self, name: str, secret: bytes) -> str:
+        """Raises NoKey."""
+        keys = self._keys()
+        if not keys:
+            raise NoKey
+        nonce = os.urandom(_NONCE)
+        return base64.b64encode(nonce + _cipher(keys[0]).encrypt(nonce, secret, name.encode())).decode()
+
+    def open(self, name: str, sealed: str) -> bytes:
+        """Raises NoKey."""
+        return self._open(name, sealed, (*self._keys(), *self._old_keys()))
+
+    def is_current(self, name: str, sealed: str) -> bool:
+        """Whether the first key opens the secret."""
+        return self._opens(name, sealed, self._keys()[:1])
+
+    def is_readable(self, name: str, sealed: str) -> bool:
+        """Whether any key opens the secret."""
+        return self._opens(name, sealed, (*self._keys(), *self._old_keys()))
+
+    def is_private(self, name: str, sealed: str) -> bool:
+        """Whether this server can open the secret, but others can't."""
+        return self._opens(name, sealed, self._old_keys()) and not self._opens(name, sealed, self._keys())
+
+    def _opens(self, name: str, sealed: str, keys: Sequence[bytes]) -> bool:
+        try:
+            self._open(name, sealed, keys)
+        except NoKey:
+            return False
+        return True
+
+    def _open(self, name: str, sealed: str, keys: Sequence[bytes]) -> bytes:
+        data = base64.b64decode(sealed)
+        for key in keys:
+            try:
+                return _cipher(key).decrypt(data[:_NONCE], data[_NONCE:], name.encode())
+            except InvalidTag:
+                continue
+        raise NoKey
+
+
+@functools.lru_cache(maxsize=16)
+def _cipher(key: bytes) -> AESGCM:
+    return AESGCM(HKDF(SHA256(), 32, salt=None, info=b"dkronpy secrets in the store").derive(key))
+
+
+# ---- Records that contain secrets.
+
+NOT_SEALED: Final = (
+    "can't be stored, because the servers have no key to encrypt it: start every node with the same --encrypt, which "
+    "dkron keygen prints"
+)
+OLD_KEY: Final = (
+    "or restore that key: the --encrypt of all nodes, or store.key in the data directory of one server, which has to "
+    "restart and then shares the secrets with the others"
+)
+
+
+class Sealed(Protocol):
+    """A record with encrypted secrets."""
+
+    @property
+    def sealed(self) -> str: ...
+
+
+_Record = TypeVar("_Record", bound=Sealed)
+
+
+class Unusable(Exception):
+    """The record doesn't exist, or its secrets can't be read. The message says what to do."""
+
+
+class SealedRecords(NamedRecords[_Record]):
+    """The servers can read the secrets, users can't."""
+
+    owner = "{}"
+    """Whose secrets those of a name are, see `Sealing`."""
+
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing, hooks: Sequence[WriteHooks] = ()
+    ) -> None:
+        super().__init__(store, mirror, now, hooks)
+        self._sealing = sealing
+
+    def _seal(self, name: str, secret: bytes) -> str:
+        """Raises NoKey."""
+        return self._sealing.seal(self.owner.format(name), secret)
+
+    def _open(self, name: str, sealed: str) -> bytes:
+        """Raises NoKey."""
+        return self._sealing.open(self.owner.format(name), sealed)
+
+    def _is_private(self, name: str, record: _Record) -> bool:
+        return bool(record.sealed) and self._sealing.is_private(self.owner.format(name), record.sealed)
+
+    def unshared(self) -> list[str]:
+        """Return a message for each record whose secrets no other server can read."""
+        return [
+            f"{self._audited_as} {name} can be read only with this server's store.key: start every node with the same "
+            "--encrypt, which dkron keygen prints"
+            for name, record in sorted(self._mirror.table(self._kind).items())
+            if self._is_private(name, record.value)
+        ]
+
+    async def seal_again(self, *, only_private: bool = False) -> None:
+        """Encrypt all secrets with the primary key, so that older keys can be removed, or only those that no other
+        server can read."""
+
+        def again(name: str, old: _Record | None) -> _Record | None:
+            if old is None or not old.sealed or self._sealing.is_current(self.owner.format(name), old.sealed):
+                return old
+            if only_private and not self._is_private(name, old):
+                return old
+            try:
+                return msgspec.structs.replace(cast("Any", old), sealed=self._seal(name, self._open(name, old.sealed)))
+            except NoKey:
+                return old
+
+        for name, record in tuple(self._mirror.table(self._kind).items()):
+            if again(name, record.value) is not record.value:
+                await self._update(self._kind, name, functools.partial(again, name))
+
+
+# ---- Secrets of jobs. They can be written, but only runs get them.
+
+
+class JobSecrets(SealedRecords[SecretRecord]):
+    _audited_as = ObjectKind.SECRET
+    owner = "secret {}"
+
+    @property
+    def _kind(self) -> RecordKind[str, SecretRecord]:
+        return self._keys.secret
+
+    def _values(self, name: str, record: SecretRecord) -> FieldValues:
+        return {"value": Concealed(record.sealed), "description": record.description}
+
+    def _hidden_changes(self, name: str, old: SecretRecord, new: SecretRecord) -> Sequence[str]:
+        return ("value",) if old.sealed != new.sealed else ()
+
+    def opened(self, name: str) -> str:
+        """Return the value of a secret. Raises Unusable."""
+        record = self._get(name)
+        if record is None:
+            raise Unusable(no_secret(name))
+        try:
+            return self._open(name, record.sealed).decode()
+        except NoKey:
+            fix = f"set it again with dkron secret set {name}, {OLD_KEY}"
+            raise Unusable(f"this server does not have the key that encrypts secret {name!r}: {fix}") from None
+
+    def faults(self) -> list[str]:
+        """Return a message for each secret that this server can't read, or no other one."""
+        faults = self.unshared()
+        for name in sorted(self._mirror.secrets):
+            try:
+                self.opened(name)
+            except Unusable as error:
+                faults.append(str(error))
+        return faults
+
+    def users(self) -> dict[str, list[str]]:
+        """Return the names of the jobs that use each secret, sorted."""
+        return {name: sorted(jobs) for (kind, name), jobs in self._mirror.references.items() if kind == "secret"}
+
+    async def put(
+        self, name: str, value: str | None, description: str | None, *, by: str, create: bool = False
+    ) -> tuple[SecretRecord | None, SecretRecord]:
+        """Create or change a secret, and return what it was and is. None keeps what is stored. Raises SpecError, and
+        with `create` EditConflict if it exists."""
+
+        def make(old: SecretRecord | None) -> SecretRecord:
+            if create and old is not None:
+                raise EditConflict("name", f"secret {name!r} already exists")
+            if value is None and old is None:
+                raise SpecError([("value", "is missing: a new secret needs one")])
+            text = description if description is not None else old.description if old else ""
+            if old is not None and (value is None or self._holds(name, old, value)):
+                return old if text == old.description else SecretRecord(old.sealed, text, self._now(), by)
+            try:
+                return SecretRecord(self._seal(name, (value or "").encode()), text, self._now(), by)
+            except NoKey:
+                raise SpecError([("value", NOT_SEALED)]) from None
+
+        return await self._put(name, make, by=by)
+
+    def _holds(self, name: str, record: SecretRecord, value: str) -> bool:
+        try:
+            return self._open(name, record.sealed).decode() == value
+        except NoKey:
+            return False
+
+    async def delete(self, name: str, *, by: str, sees: Callable[[str], bool]) -> SecretRecord | None:
+        """Delete a secret and return it as it was; None if there is none. Raises HasDependents if jobs use it, and
+        names those that the caller `sees`."""
+
+        def check(_: SecretRecord | None) -> None:
+            if users := self.users().get(name):
+                shown = list(filter(sees, users))[:MOST_NAMED]
+                others = ["others"] if len(shown) < len(users) else []
+                raise HasDependents("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
+
+        return await self._delete(name, check, by=by)

@@ -1,0 +1,303 @@
+"""A history in a database."""
+
+from __future__ import annotations
+
+import asyncio
+from abc import abstractmethod
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import TYPE_CHECKING, Any
+
+from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.storage.history.changes import (
+    DeleteFigures,
+    DeleteRuns,
+    PruneActs,
+    ReplaceOutput,
+    RewriteFires,
+    WriteActs,
+    WriteFigures,
+    WriteRuns,
+)
+from dkronpy.storage.history.contract import (
+    NONE_OWN,
+    AuditLog,
+    AuditQuery,
+    DayCount,
+    Found,
+    History,
+    HistoryError,
+    HistoryRejected,
+    OutputLimit,
+    Query,
+    Retention,
+    Slice,
+    StoredOutput,
+    decode_cursor,
+    encode_cursor,
+    encode_position,
+)
+from dkronpy.storage.history.output import MOST, read_output, read_tails
+from dkronpy.storage.history.pruning import Pruner
+from dkronpy.storage.history.rules import counted, newest_first, span_of
+from dkronpy.storage.history.tables import Indexed, T
+from dkronpy.storage.history.text import Needle
+from dkronpy.util.tasks import uncancelled
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from dkronpy.core.model.auth.activity import AuditEntry
+    from dkronpy.core.model.runs.figures import JobFigures
+    from dkronpy.storage.history.changes import HistoryChange, MakeChange
+    from dkronpy.storage.history.pruning import Perform
+    from dkronpy.storage.history.tables import Key, Tables, Work
+
+# ---- Runs the writes to a history one after another, and combines those that are waiting.
+
+AT_ONCE = 200
+"""The approximate number of executions and chunks in one combined write."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """A write or other work, and the future that its caller awaits."""
+
+    future: asyncio.Future[Any]
+    executions: Sequence[Execution] = ()
+    chunks: Sequence[OutputChunk] = ()
+    work: Callable[[], Awaitable[Any]] | None = None
+
+
+class Turns:
+    """Calls `record` for combined writes. Accepted work is done even if its caller is cancelled."""
+
+    def __init__(self, record: Callable[[Sequence[Execution], Sequence[OutputChunk]], Awaitable[None]]) -> None:
+        self._record = record
+        self._waiting: deque[_Request] = deque()
+        self._wake = asyncio.Event()
+        self._working: asyncio.Task[None] | None = None
+
+    @property
+    def open(self) -> bool:
+        return self._working is not None
+
+    def check_open(self) -> None:
+        """Raises HistoryError."""
+        if self._working is None:
+            raise HistoryError("the history is not open")
+
+    def start(self) -> None:
+        self._working = asyncio.create_task(self._work())
+
+    async def stop(self) -> None:
+        """Finish the accepted work."""
+        working, self._working = self._working, None
+        self._wake.set()
+        if working is not None:
+            await working
+
+    async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        """Record these, perhaps together with others. Raises what `record` raises."""
+        await self._submit(executions=executions, chunks=chunks)
+
+    async def do(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Do `work` after everything accepted earlier, and return its result."""
+        return await self._submit(work=work)
+
+    async def _submit(self, **what: Any) -> Any:
+        self.check_open()
+        future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        self._waiting.append(_Request(future, **what))
+        self._wake.set()
+        return await future
+
+    async def _work(self) -> None:
+        """Do waiting work in order, until `stop`."""
+        while True:
+            await self._wake.wait()
+            self._wake.clear()
+            while self._waiting:
+                batch = [self._waiting.popleft()]
+                size = len(batch[0].executions) + len(batch[0].chunks)
+                while batch[0].work is None and self._waiting and self._waiting[0].work is None and size < AT_ONCE:
+                    batch.append(self._waiting.popleft())
+                    size += len(batch[-1].executions) + len(batch[-1].chunks)
+                await self._serve(batch)
+            if self._working is None:
+                return
+
+    async def _serve(self, batch: Sequence[_Request]) -> None:
+        """Do a batch of requests together, and pass on the result or the error."""
+        result: Any = None
+        try:
+            with uncancelled(HistoryError("the call to the history was cancelled")):
+                if batch[0].work is not None:
+                    result = await batch[0].work()
+                else:
+                    executions = [execution for request in batch for execution in request.executions]
+                    await self._record(executions, [chunk for request in batch for chunk in request.chunks])
+        except Exception as error:  # noqa: BLE001 -- raised in the callers
+            callers_retry = isinstance(error, HistoryError) and not isinstance(error, HistoryRejected)
+            if len(batch) > 1 and not callers_retry:
+                for request in batch:  # an invalid one must not fail the others
+                    await self._serve([request])
+                return
+            for request in batch:
+                if not request.future.done():
+                    request.future.set_exception(error)
+        else:
+            for request in batch:
+                if not request.future.done():
+                    request.future.set_result(result)
+
+
+# ---- The audit log in a database.
+
+
+class DatabaseAuditLog(AuditLog):
+    """Uses the table in a transaction. `read` and `change` are those of the history."""
+
+    def __init__(self, read: Perform, change: MakeChange) -> None:
+        self._read = read
+        self._change = change
+
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+        await self._change(WriteActs(dict(acts)))
+
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+        return await self._read(lambda tables: tables.acts.newest(query, limit))
+
+    async def prune(self, before: str) -> None:
+        await self._change(PruneActs(before))
+
+
+# ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
+
+_AT_ONCE = 200
+"""Executions that one transaction deletes. Other writes can run in between."""
+
+
+class DatabaseHistory(History):
+    def __init__(self, output_limit: OutputLimit) -> None:
+        self._output_limit = output_limit
+        self._pruner = Pruner(self._read, self._change)
+        self._indexing = Indexed()
+        self.acts = DatabaseAuditLog(self._read, self._change)
+
+    def output_limit(self, job: str) -> int:
+        return min(self._output_limit(job), MOST)
+
+    @abstractmethod
+    async def _read(self, work: Work[T]) -> T:
+        """Do work that only reads, and return its result."""
+
+    @abstractmethod
+    async def _write(self, work: Work[T]) -> T:
+        """Do work in a transaction that no other write overlaps. Return its result once it is durable."""
+
+    @abstractmethod
+    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        """Call `_record` in a transaction, perhaps together with other writes that wait."""
+
+    async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        await self._runs(executions, chunks).apply(tables)
+
+    def _runs(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> WriteRuns:
+        return WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
+
+    async def _change(self, change: HistoryChange) -> int | None:
+        """Make a change in a transaction. Return its result once it is durable."""
+        return await self._write(change.apply)
+
+    async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        await self._store(executions, chunks)
+        self._pruner.note(execution.job for execution in executions)
+
+    async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
+        key = (job, group, attempt, node)
+        return (await self._read(lambda tables: tables.executions([key]))).get(key)
+
+    async def find(self, external_id: str) -> list[Execution]:
+        executions = await self._read(lambda tables: tables.find(external_id))
+        return sorted(executions, key=newest_first)
+
+    async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
+        if limit < 1:
+            raise ValueError(f"limit is {limit}; it must be at least 1")
+        after = None if cursor is None else decode_cursor(cursor)
+        # One more than requested shows whether there is a next page.
+        executions = await self._read(lambda tables: tables.page(query, after, limit + 1))
+        more = len(executions) > limit
+        return Slice(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if more else None)
+
+    async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
+        after = None if cursor is None else decode_cursor(cursor)
+        suspects, last = await self._read(lambda tables: tables.suspects(query, text, after))
+        return Slice(tuple(suspects), None if last is None else encode_position(last))
+
+    async def index(self) -> bool:
+        self._indexing, more = await self._write(lambda tables, done=self._indexing: tables.index(done))
+        return more
+
+    async def count(self, query: Query) -> int:
+        return await self._read(lambda tables: tables.count(query))
+
+    async def output(
+        self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
+    ) -> StoredOutput:
+        key = (job, group, attempt, node)
+        return await self._read(lambda tables: read_output(tables, key, offset, limit, self.output_limit(job)))
+
+    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+        lengths = {key: min(tail, self.output_limit(key[0])) for key in keys}
+        return await self._read(lambda tables: read_tails(tables, lengths))
+
+    async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
+        await self._change(ReplaceOutput((job, group, attempt, node), text, size))
+
+    async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
+        last = date.fromisoformat(today)
+        dates = [(last - timedelta(back)).isoformat() for back in reversed(range(days))]
+        if not dates:
+            return []
+        if jobs is not None:
+            return counted(dates, await self._read(lambda tables: tables.ends(jobs, *span_of(dates))) if jobs else ())
+        counts = {count.date: count for count in await self._read(lambda tables: tables.days(dates[0], dates[-1]))}
+        return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
+
+    async def delete(self, job: str, *, until: int) -> int:
+        await self._change(DeleteFigures(job, until))
+        deleted = 0
+        while batch := await self._change(DeleteRuns(job, until, _AT_ONCE)):
+            deleted += batch
+        return deleted
+
+    async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
+        pairs = list(records.items())
+        for start in range(0, len(pairs), _AT_ONCE):
+            await self._change(RewriteFires(job, pairs[start : start + _AT_ONCE]))
+        self._pruner.note([job])
+
+    async def prune(
+        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: int, batch: int = 1000
+    ) -> bool:
+        more = True
+        while more and batch > 0:
+            part = min(batch, _AT_ONCE)
+            more = await self._pruner.prune(retention, own, now, part)
+            batch -= part
+        return more
+
+    async def write_figures(self, figures: Sequence[JobFigures]) -> None:
+        if figures:
+            await self._change(WriteFigures(figures))
+
+    async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
+        figures = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
+        return {of.job: of for of in figures}
+
+    async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
+        return await self._read(lambda tables: tables.figures_after(after, limit))

@@ -1,0 +1,230 @@
+"""The history in MongoDB."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from ssl import PROTOCOL_TLS_CLIENT, SSLContext
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import parse_qsl
+
+from pymongo import AsyncMongoClient, IndexModel
+from pymongo.asynchronous.database import AsyncDatabase
+from pymongo.errors import (
+    BulkWriteError,
+    ConfigurationError,
+    ConnectionFailure,
+    InvalidOperation,
+    InvalidURI,
+    OperationFailure,
+    PyMongoError,
+    WriteConcernError,
+)
+from pymongo.monitoring import ServerHeartbeatListener
+from pymongo.uri_parser import parse_uri
+
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
+from dkronpy.storage.history.mongodb.schema import ACT, EXTERNAL, MIGRATIONS, SPARSE
+from dkronpy.storage.history.mongodb.tables import MongoTables, acknowledged
+from dkronpy.storage.history.options import Password, in_url
+from dkronpy.storage.history.server import (
+    ANSWER_TIMEOUT,
+    CONNECT_TIMEOUT,
+    HistoryAway,
+    Names,
+    ServerHistory,
+    advised,
+    load_files,
+    outstanding,
+)
+from dkronpy.util.files.text import Version, version_of
+
+if TYPE_CHECKING:
+    from pymongo.monitoring import (
+        ServerHeartbeatFailedEvent,
+        ServerHeartbeatStartedEvent,
+        ServerHeartbeatSucceededEvent,
+    )
+
+    from dkronpy.storage.history.options import HistoryOptions
+
+# ---- The client of a MongoDB server. It manages its connections itself.
+
+Database = AsyncDatabase[dict[str, Any]]
+
+_TLS: Final = Names("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
+
+
+class MongoServer:
+    """Connects to the server at a URI.
+
+    A client keeps the password and the certificates that it was made with. So a new one replaces it once they have
+    changed."""
+
+    def __init__(self, dsn: str, password: Password) -> None:
+        self._dsn = dsn
+        self._password = password
+        given = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
+        self._tls = {name: given[name.lower()] for name in _TLS if name.lower() in given}
+        self._secrets: tuple[object, ...] = ()
+        self._client: _Client | None = None
+
+    async def connect(self) -> Database:
+        """Return the database of the URI, from which the server has answered."""
+        password, versions = await asyncio.to_thread(self._read_files)
+        secrets = (password, *versions)
+        if self._client is None or self._secrets != secrets:
+            load_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS)  # pymongo's errors don't name the file
+            outdated, self._client, self._secrets = self._client, _Client(self._dsn, password), secrets
+            if outdated is not None:
+                await outdated.close()
+        database = self._client.database
+        await database.command("ping")
+        return database
+
+    def _read_files(self) -> tuple[str | None, list[Version]]:
+        return self._password(), [version_of(self._tls[name]) for name in _TLS[:2] if name in self._tls]
+
+    async def close(self) -> None:
+        client, self._client = self._client, None
+        if client is not None:
+            await client.close()
+
+
+class _Client:
+    def __init__(self, dsn: str, password: str | None) -> None:
+        self._heartbeats = _Heartbeats()
+        given: dict[str, Any] = {} if password is None else {"password": password}
+        self._client = AsyncMongoClient[dict[str, Any]](
+            dsn,
+            w="majority",
+            journal=True,
+            appname="dkronpy",
+            event_listeners=[self._heartbeats],
+            serverSelectionTimeoutMS=int(CONNECT_TIMEOUT * 1000),
+            connectTimeoutMS=int(CONNECT_TIMEOUT * 1000),
+            socketTimeoutMS=int(ANSWER_TIMEOUT * 1000),
+            **given,
+        )
+        self.database = self._client.get_default_database()
+
+    async def close(self) -> None:
+        try:
+            await self._heartbeats.finish()  # pymongo would cancel them and leave their sockets open
+        finally:
+            await self._client.close()
+
+
+class _Heartbeats(ServerHeartbeatListener):
+    """Tracks the client's checks of servers. Each may open a connection."""
+
+    def __init__(self) -> None:
+        self._under_way: set[object] = set()
+        self._none = asyncio.Event()
+        self._none.set()
+
+    def started(self, event: ServerHeartbeatStartedEvent) -> None:
+        if not event.awaited:  # awaited ones use an open connection
+            self._under_way.add(event.connection_id)
+            self._none.clear()
+
+    def succeeded(self, event: ServerHeartbeatSucceededEvent) -> None:
+        self._ended(event.connection_id)
+
+    def failed(self, event: ServerHeartbeatFailedEvent) -> None:
+        self._ended(event.connection_id)
+
+    def _ended(self, server: object) -> None:
+        self._under_way.discard(server)
+        if not self._under_way:
+            self._none.set()
+
+    async def finish(self) -> None:
+        """Wait until no check is under way, for at most `CONNECT_TIMEOUT` seconds."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CONNECT_TIMEOUT):
+                await self._none.wait()
+
+
+# ---- The history in MongoDB.
+
+_REJECTED: Final = frozenset({13, 18, 8000})
+_FULL: Final = frozenset({14031, 16020})
+
+
+class MongoHistory(ServerHistory[Database]):
+    """A history in a database of its own, `mongodb://USER:PASSWORD@HOST:PORT/DATABASE`, with the options of MongoDB's
+    URIs (`replicaSet`, `tls`, `tlsCAFile`, ...). Raises ValueError for an invalid URI."""
+
+    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+        super().__init__(output_limit)
+        try:
+            if dsn.startswith("mongodb://"):  # checking mongodb+srv:// would need DNS
+                parse_uri(dsn, validate=True)
+        except (InvalidURI, ConfigurationError, ValueError, OSError) as error:
+            raise ValueError(f"not a MongoDB URI: {error}") from error
+        self._server = MongoServer(dsn, password)
+        self._interrupted = True
+        """Whether the last write may have been interrupted."""
+
+    async def _connect(self) -> Database:
+        return await self._server.connect()
+
+    def _drop(self, connection: Database) -> None:
+        """Do nothing: the client keeps its connections."""
+
+    async def close(self) -> None:
+        await super().close()
+        await self._server.close()
+
+    async def _migrate(self, connection: Database) -> None:
+        schema = await connection["dkron_history"].find_one({"_id": "schema"})
+        if schema is None and "execution" in await connection.list_collection_names():
+            raise HistoryError("the history's database belongs to another program: name an empty one")
+        await connection["dkron_history"].update_one({"_id": "schema"}, {"$setOnInsert": {"version": 0}}, upsert=True)
+        version = schema["version"] if schema else 0
+        for number, collections in enumerate(outstanding(MIGRATIONS, version), version + 1):
+            for collection, indexes in collections.items():
+                models = [
+                    IndexModel(list(fields.items()), name=name, sparse=name in SPARSE)
+                    for name, fields in indexes.items()
+                ]
+                await connection[collection].create_indexes(models)
+            await connection["dkron_history"].update_one({"_id": "schema"}, {"$max": {"version": number}})
+        await connection["execution"].create_index(EXTERNAL, name="by_external_id", sparse=True)
+        await connection["act"].create_indexes([IndexModel(list(f.items()), name=name) for name, f in ACT.items()])
+
+    def _tables(self, connection: Database) -> MongoTables:
+        return MongoTables(connection)
+
+    async def _begin(self, connection: Database) -> None:
+        """There is nothing to roll back. What an interrupted write has recorded is not written again, so wait until a
+        majority has it, and count it."""
+        if self._interrupted:
+            await connection["dkron_history"].update_one({"_id": "schema"}, {"$inc": {"interrupted": 1}})
+            await MongoTables(connection).count_interrupted()
+        self._interrupted = True
+
+    async def _commit(self, connection: Database) -> None:
+        self._interrupted = False
+
+    def _translated(self, error: Exception) -> Exception:
+        message = advised(f"the history in MongoDB failed: {str(error)[:500]}")
+        code = error.code if isinstance(error, OperationFailure) else None
+        match error:
+            case ConnectionFailure() | OSError() | TimeoutError() | InvalidOperation():  # the last: a closed client
+                return HistoryAway(message)
+            case WriteConcernError() | BulkWriteError() if not acknowledged(error):
+                return HistoryAway(f"{message}; a majority of the replica set must have each write")
+            case PyMongoError() if code in _FULL:
+                return HistoryFull(f"{message}; free some space on its disk")
+            case PyMongoError() if code in _REJECTED:
+                return HistoryError(f"can't open the history in MongoDB: {str(error)[:500]}")
+            case PyMongoError():
+                return HistoryError(message)
+            case _:
+                return error
+
+
+def create(options: HistoryOptions) -> History:
+    return MongoHistory(options.url, password=options.current_password, output_limit=options.output_limit)

@@ -1,0 +1,386 @@
+"""A history's collections in MongoDB.
+
+They use no transactions, because a standalone server has none. Instead, an interrupted write can be repeated: the rules
+for replacing records still hold, and each day remembers which writes it has counted.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections import Counter
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+from pymongo import ReplaceOne, UpdateOne
+from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
+
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.storage.history.contract import DayCount
+from dkronpy.storage.history.mongodb.schema import EXTERNAL, MongoAuditLog
+from dkronpy.storage.history.rules import ENDED, IDLE, bounds, ended
+from dkronpy.storage.history.tables import DayChange, Extent, Key, Piece, Tables
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from pymongo.asynchronous.cursor import AsyncCursor
+    from pymongo.asynchronous.database import AsyncDatabase
+
+    from dkronpy.storage.history.contract import Position, Query
+
+    Database = AsyncDatabase[dict[str, Any]]
+    Document = dict[str, Any]
+
+_ORDER: Final = [("grp", -1), ("attempt", -1), ("node", 1), ("job", 1)]
+_NOTED_WRITES: Final = 50
+"""The number of recently counted writes that each day remembers."""
+_DUPLICATE: Final = 11000
+
+_encode: Final = msgspec.json.Encoder().encode
+_decode: Final = msgspec.json.Decoder(Execution).decode
+_pack: Final = msgspec.msgpack.Encoder().encode
+_unpack: Final = msgspec.msgpack.Decoder(JobFigures).decode
+
+
+class MongoTables(Tables):
+    def __init__(self, database: Database) -> None:
+        self._execution = database["execution"]
+        self._output = database["output"]
+        self._job = database["job"]
+        self._day = database["day"]
+        self._figures = database["figures"]
+        self.acts = MongoAuditLog(database)
+
+    async def _executions(
+        self, conditions: Mapping[str, Any], order: Sequence[tuple[str, int]] | None = None, limit: int = 0
+    ) -> list[Execution]:
+        cursor = self._execution.find(conditions, ["record"]).limit(limit)
+        return [_decode(document["record"]) for document in await _sorted(cursor, order)]
+
+    # ---- executions
+
+    async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
+        executions = await self._executions({"_id": {"$in": [_id(key) for key in keys]}})
+        return {execution.key: execution for execution in executions}
+
+    async def find(self, external_id: str) -> list[Execution]:
+        return await self._executions({EXTERNAL: external_id})
+
+    async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
+        if not executions:
+            return
+        write = uuid.uuid4().hex
+        uncounted: dict[Key, list[list[Any]]] = {}
+        for key, *day in days:
+            uncounted.setdefault(key, []).append(day)
+        operations: list[ReplaceOne[Document]] = []
+        for execution in executions:
+            document = execution_document(execution)
+            if execution.key in uncounted:
+                document["uncounted"] = {"write": write, "days": uncounted[execution.key]}
+            replaceable = {"_id": document["_id"], "weight": {"$lte": document["weight"]}}
+            operations.append(ReplaceOne(replaceable, document, upsert=True))
+        try:
+            await self._execution.bulk_write(operations, ordered=False)
+        except BulkWriteError as error:
+            # If the stored record must stay, the upsert tries to insert a second one with its key.
+            if not acknowledged(error) or any(one["code"] != _DUPLICATE for one in error.details["writeErrors"]):
+                raise
+            for one in error.details["writeErrors"]:
+                uncounted.pop(executions[int(one["index"])].key, None)
+        if uncounted:
+            await self._count(write, uncounted.values())
+            counted = {"_id": {"$in": [_id(key) for key in uncounted]}, "uncounted.write": write}
+            await self._execution.update_many(counted, {"$unset": {"uncounted": 1}})
+
+    async def count_interrupted(self) -> None:
+        """Add to the days what interrupted writes have recorded but not counted."""
+        writes: dict[str, list[list[list[Any]]]] = {}
+        async for document in self._execution.find({"uncounted.write": {"$exists": True}}, ["uncounted"]):
+            writes.setdefault(document["uncounted"]["write"], []).append(document["uncounted"]["days"])
+        for write, changes in writes.items():
+            await self._count(write, changes)
+            await self._execution.update_many({"uncounted.write": write}, {"$unset": {"uncounted": 1}})
+
+    async def _count(self, write: str, changes: Iterable[list[list[Any]]]) -> None:
+        """Add what a write changes to the counters of days, as [date, successes, failures], unless they include it."""
+        success: Counter[str] = Counter()
+        failed: Counter[str] = Counter()
+        for days in changes:
+            for date, successes, failures in days:
+                success[date] += successes
+                failed[date] += failures
+        for date in success:
+            change = {
+                "$inc": {"success": success[date], "failed": failed[date]},
+                "$push": {"writes": {"$each": [write], "$slice": -_NOTED_WRITES}},
+            }
+            with suppress(DuplicateKeyError):  # the day exists and has counted the write
+                await self._day.update_one({"_id": date, "writes": {"$ne": write}}, change, upsert=True)
+
+    async def remove(self, keys: Sequence[Key]) -> None:
+        ids = [_id(key) for key in keys]
+        await self._output.delete_many({"run": {"$in": ids}})
+        await self._execution.delete_many({"_id": {"$in": ids}})
+
+    async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
+        page: list[Execution] = []
+        for conditions in _ranges(query, after):
+            if len(page) < limit:
+                page += await self._executions(conditions, _ORDER, limit - len(page))
+        return page
+
+    async def count(self, query: Query) -> int:
+        for conditions in _ranges(query, None):
+            return await self._execution.count_documents(conditions)
+        return 0
+
+    async def neighbours(self, job: str, group: int) -> list[Execution]:
+        newest_first = _ORDER[:3]
+        oldest_first = [(name, -direction) for name, direction in newest_first]
+        return [
+            *await self._executions({"job": job, "grp": {"$lt": group}}, newest_first, 1),
+            *await self._executions({"job": job, "grp": group}, None, 1),
+            *await self._executions({"job": job, "grp": {"$gt": group}}, oldest_first, 1),
+        ]
+
+    async def previous(self, job: str, state: State, group: int) -> Execution | None:
+        conditions = {"job": job, "state": state.value, "grp": {"$lt": group}}
+        return next(iter(await self._executions(conditions, [("grp", -1)], 1)), None)
+
+    # ---- output
+
+    async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
+        ids = {_id(key): key for key in keys}
+        newest: list[Document] = [
+            {"$match": {"run": {"$in": list(ids)}}},
+            {"$sort": {"run": -1, "start": -1}},
+            {"$group": {"_id": "$run", "start": {"$first": "$start"}, "stop": {"$first": "$stop"}}},
+        ]
+        documents = await (await self._output.aggregate(newest)).to_list()
+        return {ids[document["_id"]]: _extent(document) for document in documents}
+
+    async def _all_extents(self, keys: Collection[Key]) -> dict[Key, list[Extent]]:
+        """Return the places of each output's pieces, in order."""
+        ids = {_id(key): key for key in keys}
+        cursor = self._output.find({"run": {"$in": list(ids)}}, ["run", "start", "stop"])
+        extents: dict[Key, list[Extent]] = {}
+        for document in await _sorted(cursor, [("start", 1)]):
+            extents.setdefault(ids[document["run"]], []).append(_extent(document))
+        return extents
+
+    async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
+        cursor = self._output.find(_within(key, begin, end), ["start", "stop"])
+        return [_extent(document) for document in await _sorted(cursor, [("start", 1)])]
+
+    async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
+        cursor = self._output.find(_within(key, begin, end), ["start", "data"])
+        return [(document["start"], document["data"]) for document in await _sorted(cursor, [("start", 1)])]
+
+    async def next_start(self, key: Key, place: int) -> int:
+        cursor = self._output.find({"run": _id(key), "start": {"$gt": place}}, ["start"]).limit(1)
+        return (await _sorted(cursor, [("start", 1)]))[0]["start"]
+
+    async def append(self, key: Key, start: int, data: bytes) -> None:
+        (stored,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
+        unchanged = {"_id": stored["_id"], "stop": stored["stop"]}
+        grown = {"data": stored["data"] + data, "stop": stored["stop"] + len(data)}
+        await self._output.update_one(unchanged, {"$set": grown})
+
+    async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None:
+        operations = [
+            UpdateOne(
+                {"_id": _piece_id(key, start)},
+                {"$setOnInsert": {"run": _id(key), "start": start, "stop": start + len(data), "data": data}},
+                upsert=True,
+            )
+            for key, start, data in pieces
+        ]
+        await self._output.bulk_write(operations, ordered=False)
+
+    async def trim(self, key: Key, kept_from: int) -> None:
+        await self._output.delete_many({"run": _id(key), "stop": {"$lte": kept_from}})
+
+    async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
+        stored = await self._all_extents(lengths)
+        sizes = {key: sum(extents[-1]) for key, extents in stored.items()}
+        ids = {
+            _piece_id(key, extent.start): key
+            for key, extents in stored.items()
+            for extent in extents
+            if sum(extent) > sizes[key] - lengths[key]
+        }
+        tails: dict[Key, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
+        cursor = self._output.find({"_id": {"$in": list(ids)}}, ["start", "data"])
+        for document in await _sorted(cursor, [("start", 1)]):
+            tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
+        return tails
+
+    # ---- counters, merge limits and figures
+
+    async def days(self, first: str, last: str) -> list[DayCount]:
+        documents = await self._day.find({"_id": {"$gte": first, "$lte": last}}, ["success", "failed"]).to_list()
+        return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
+
+    async def ends(self, jobs: frozenset[str], since: int, until: int) -> list[tuple[int, State, int]]:
+        conditions = {"job": {"$in": list(jobs)}, "state": _any_of(ENDED), "ended": {"$gte": since, "$lte": until}}
+        cursor = self._execution.find(conditions, {"ended": 1, "state": 1, "_id": 0})
+        return [(one["ended"], State(one["state"]), 1) async for one in cursor]
+
+    async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
+        documents = await self._job.find({"_id": {"$in": list(jobs)}}, ["folded"]).to_list()
+        return {document["_id"]: document["folded"] for document in documents}
+
+    async def set_merge_limit(self, job: str, group: int) -> None:
+        await self._job.replace_one({"_id": job}, {"_id": job, "folded": group}, upsert=True)
+
+    async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
+        for job in jobs:
+            if not await self._execution.find_one({"job": job}, ["job"]):
+                await self._job.delete_one({"_id": job})
+
+    async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
+        documents = await self._figures.find({"_id": {"$in": list(jobs)}}, ["record"]).to_list()
+        return [_unpack(document["record"]) for document in documents]
+
+    async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
+        cursor = self._figures.find({"_id": {"$gt": after}}, ["record"]).limit(limit)
+        return [_unpack(document["record"]) for document in await _sorted(cursor, [("_id", 1)])]
+
+    async def put_figures(self, figures: Sequence[JobFigures]) -> None:
+        operations: list[ReplaceOne[Document]] = [
+            ReplaceOne({"_id": of.job}, {"_id": of.job, "record": _pack(of)}, upsert=True) for of in figures
+        ]
+        await self._figures.bulk_write(operations, ordered=False)
+
+    async def remove_figures(self, job: str) -> None:
+        await self._figures.delete_one({"_id": job})
+
+    # ---- retention
+
+    async def next_job(self, after: str) -> str | None:
+        cursor = self._execution.find({"job": {"$gt": after}}, ["job"]).limit(1)
+        documents = await _sorted(cursor, [("job", 1)])
+        return documents[0]["job"] if documents else None
+
+    async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
+        groups: set[int] = set()
+        async with self._execution.find({"job": job, "state": _any_of(states)}, ["grp"]).sort([("grp", -1)]) as cursor:
+            async for document in cursor:
+                groups.add(document["grp"])
+                if len(groups) > number:
+                    return document["grp"]
+        return None
+
+    async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
+        conditions: Document = {"job": job, "grp": {"$lte": until}}
+        if states is not None:
+            conditions["state"] = _any_of(states)
+        return await self._keys(conditions, "grp", limit)
+
+    async def ended_before(self, job: str, states: Collection[State], before: int, limit: int) -> list[Key]:
+        return await self._keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
+
+    async def _keys(self, conditions: Document, order: str, limit: int) -> list[Key]:
+        cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
+        return [
+            (document["job"], document["grp"], document["attempt"], document["node"])
+            for document in await _sorted(cursor, [(order, 1)])
+        ]
+
+    async def first_end(self, job: str, states: Collection[State]) -> int | None:
+        conditions: Document = {"job": job, "state": _any_of(states), "ended": {"$ne": None}}
+        documents = await _sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
+        return documents[0]["ended"] if documents else None
+
+    async def over_size(self, job: str, size: int, limit: int) -> int | None:
+        total, newest = 0, None
+        conditions = {"job": job, "size": {"$gt": 0}}
+        async with self._execution.find(conditions, ["grp", "size"]).sort([("grp", -1)]) as cursor:
+            async for document in cursor:
+                total += min(document["size"], limit)
+                newest = document["grp"] if newest is None else newest
+                if total > size and document["grp"] != newest:
+                    return document["grp"]
+        return None
+
+    async def unmerged_groups(self, job: str, above: int) -> list[int]:
+        conditions = {"job": job, "state": _any_of(IDLE), "grp": {"$gt": above}}
+        return sorted({document["grp"] for document in await self._execution.find(conditions, ["grp"]).to_list()})
+
+
+def acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
+    """Return whether a majority has what was written in spite of an error."""
+    return isinstance(error, BulkWriteError) and not error.details.get("writeConcernErrors")
+
+
+async def _sorted(cursor: AsyncCursor[Document], order: Sequence[tuple[str, int]] | None) -> list[Document]:
+    return await (cursor.sort(list(order)) if order else cursor).to_list()
+
+
+def execution_document(execution: Execution) -> Document:
+    """Return the document of the collection `execution`. A record only replaces one whose `weight` is not greater."""
+    document: Document = {
+        "_id": _id(execution.key),
+        "job": execution.job,
+        "grp": execution.group,
+        "attempt": execution.attempt,
+        "node": execution.node,
+        "state": execution.state.value,
+        "ended": ended(execution),
+        "size": execution.output_size,
+        "weight": 0 if not execution.state.final else 1 if execution.state is State.LOST else 2,
+        "record": _encode(execution),
+    }
+    if execution.reported:
+        document[EXTERNAL] = execution.reported
+    return document
+
+
+def _id(key: Key) -> str:
+    return f"{key[0]}\0{key[1]}\0{key[2]}\0{key[3]}"
+
+
+def _piece_id(key: Key, start: int) -> str:
+    return f"{_id(key)}\0{start}"
+
+
+def _extent(document: Document) -> Extent:
+    return Extent(document["start"], document["stop"] - document["start"])
+
+
+def _within(key: Key, begin: int, end: int) -> Document:
+    return {"run": _id(key), "start": {"$lt": end}, "stop": {"$gt": begin}}
+
+
+def _any_of(states: Collection[State]) -> Document:
+    return {"$in": [state.value for state in states]}
+
+
+def _ranges(query: Query, after: Position | None) -> Iterator[Document]:
+    """Yield conditions that together list the executions after a position, in the query's order. See
+    `sql.pages.page_statements`.
+
+    Where an index has the state before the columns of the order, the conditions name the states. MongoDB then merges
+    their ranges without sorting."""
+    since, until = bounds(query)
+    base: Document = {}
+    if query.states is not None or query.job is None or query.node is not None:
+        base["state"] = _any_of(State if query.states is None else query.states)
+    job: Document = {} if query.job is None else {"$eq": query.job}
+    if query.jobs is not None:
+        job["$in"] = list(query.jobs)
+    base |= {name: value for name, value in (("job", job), ("node", query.node)) if value not in (None, {})}
+    if after is not None and since <= after.group <= until:
+        same = {"grp": after.group, "attempt": after.attempt}
+        if query.job is None and query.node in (None, after.node):
+            yield base | same | {"node": after.node, "job": job | {"$gt": after.job}}
+        if query.node is None:
+            yield base | same | {"node": {"$gt": after.node}}
+        yield base | {"grp": after.group, "attempt": {"$lt": after.attempt}}
+    if after is not None:
+        until = min(until, after.group - 1)
+    if since <= until:
+        yield base | {"grp": {"$gte": since, "$lte": until}}

@@ -1,0 +1,253 @@
+"""The history in MySQL or MariaDB."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+import asyncmy
+from asyncmy import Connection, errors
+
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
+from dkronpy.storage.history.mysql.schema import ACT, EXTERNAL_RUN, MIGRATIONS, RUNS, VERSION_KEY, VERSION_KEY_HELD
+from dkronpy.storage.history.options import Password, in_url
+from dkronpy.storage.history.server import (
+    CONNECT_TIMEOUT,
+    NO_KEY,
+    NO_VIEW,
+    HistoryAway,
+    ServerHistory,
+    advised,
+    load_files,
+    outstanding,
+)
+from dkronpy.storage.history.sql.statements import NAMED, Columns, Parameters, RowByRowConnection, Rows
+from dkronpy.storage.history.sql.tables import SqlTables
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from dkronpy.storage.history.options import HistoryOptions
+
+log = logging.getLogger(__name__)
+
+# ---- The history's SQL in MySQL's dialect, and the options of a connection.
+
+_MODE = "SET SESSION sql_mode = 'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'"
+_TLS_OPTIONS = frozenset({"sslmode", "sslrootcert", "sslcert", "sslkey"})
+_TLS_MODES = ("disable", "require", "verify-ca", "verify-full")
+
+
+class MysqlConnection(RowByRowConnection):
+    """Texts are sent as bytes, because the tables store them as bytes."""
+
+    join = "STRAIGHT_JOIN"
+    on_conflict = "ON DUPLICATE KEY UPDATE"
+    new_value = "VALUES({column})"
+    contains = "locate(:text, data) > 0"
+    # Any bytes are valid in latin1.
+    contains_any_case = (
+        "locate(CAST(lower(CONVERT(CAST(:text AS BINARY) USING latin1)) AS BINARY), "
+        "CAST(lower(CONVERT(data USING latin1)) AS BINARY)) > 0"
+    )
+    appended = "concat(data, :data)"
+    placeholder = "%s"
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+
+    def hint(self, index: str | None) -> str:
+        return f" FORCE INDEX ({index or 'PRIMARY'})"
+
+    async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
+        async with self._connection.cursor() as cursor:
+            values = {name: _stored(value) for name, value in parameters.items()}
+            await cursor.execute(_formatted(statement) if values else statement, values or None)
+            return await cursor.fetchall() if cursor.description else ()
+
+    async def execute_many(self, statement: str, rows: Rows) -> None:
+        async with self._connection.cursor() as cursor:
+            await cursor.executemany(statement, [[_stored(value) for value in row] for row in rows])
+
+    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+        parameters: Parameters = {}
+        selects: list[str] = []
+        for row in rows:
+            values: list[str] = []
+            for column, value in zip(columns, row, strict=True):
+                name = f"w{len(parameters)}"
+                parameters[name] = value
+                values.append(f":{name}" if selects else f":{name} AS {column}")
+            selects.append(f"SELECT {', '.join(values)}")
+        return f"({' UNION ALL '.join(selects)}) AS wanted", parameters
+
+    def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
+        return f"{column} IN :{column}s", {f"{column}s": tuple(map(_stored, values))}
+
+
+@lru_cache(maxsize=2048)
+def _formatted(statement: str) -> str:
+    """Return a statement with `%(name)s` for each `:name`."""
+    return NAMED.sub(r"%(\1)s", statement.replace("%", "%%"))
+
+
+def _stored(value: Any) -> Any:
+    return value.encode() if isinstance(value, str) else value
+
+
+def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
+    """Return asyncmy's options for a DSN, with `password` unless the DSN has one. Reads the files for TLS. Raises
+    ValueError, whose text does not contain the password."""
+    parts = urlsplit(dsn)
+    query = dict(parse_qsl(parts.query))
+    if unknown := sorted(query.keys() - _TLS_OPTIONS):
+        known = ", ".join(sorted(_TLS_OPTIONS))
+        raise ValueError(f"{parts.scheme}://…?{unknown[0]}=…: unknown option; use only {known}")
+    options: dict[str, Any] = {
+        "host": parts.hostname or "localhost",
+        "port": parts.port or 3306,
+        "user": unquote(parts.username or ""),
+        "password": unquote(parts.password or "") or password or "",
+        "db": unquote(parts.path.strip("/")),
+        "charset": "utf8mb4",
+        "autocommit": True,
+        "connect_timeout": CONNECT_TIMEOUT,
+        "init_command": _MODE,
+    }
+    if context := _tls(query):
+        options["ssl"] = context
+    return options
+
+
+def _tls(query: dict[str, str]) -> ssl.SSLContext | None:
+    mode = query.get("sslmode", "verify-full" if "sslrootcert" in query else "disable")
+    if mode not in _TLS_MODES:
+        raise ValueError(f"sslmode is {mode!r}; it must be one of {', '.join(_TLS_MODES)}")
+    if mode == "disable":
+        return None
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if "sslrootcert" not in query:
+        context.load_default_certs()
+    load_files(context, query)
+    context.check_hostname = mode == "verify-full"
+    if mode == "require":
+        context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+# ---- The history in MySQL or MariaDB.
+
+_LOCK: Final = "SELECT version FROM dkron_history FOR UPDATE"
+_ISOLATION: Final = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
+_FULL: Final = frozenset({1021, 1041, 1114})
+_REJECTED: Final = frozenset({1044, 1045, 1049, 1698, 3159})
+"""Wrong user, password or database, or no TLS."""
+_WITHOUT_TLS: Final = frozenset({1045, 3159})
+"""The server or the user may require TLS."""
+_USE_TLS: Final = (
+    "; if it requires TLS, add ?sslmode=verify-full to the URL, and &sslrootcert=FILE if its CA is not a public one"
+)
+_AWAY: Final = frozenset({1040, 1053, 1152, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 2002, 2003, 2006, 2013, 2014})
+"""The server is down, stopping or read-only, or another transaction is in the way."""
+
+
+class MysqlHistory(ServerHistory[Connection]):
+    """A history in a database of its own, `mysql://USER:PASSWORD@HOST:PORT/DATABASE`.
+
+    For TLS, `sslmode` is require, verify-ca or verify-full, and `sslrootcert`, `sslcert` and `sslkey` name files.
+    Raises ValueError for an invalid DSN."""
+
+    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+        super().__init__(output_limit)
+        connect_options(dsn)
+        self._dsn = dsn
+        self._password = password
+
+    async def _connect(self) -> Connection:
+        options = await asyncio.to_thread(lambda: connect_options(self._dsn, self._password()))
+        connection = await asyncmy.connect(**options)
+        try:
+            await MysqlConnection(connection).fetch(_ISOLATION)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _drop(self, connection: Connection) -> None:
+        connection.close()
+
+    async def _migrate(self, connection: Connection) -> None:
+        fetch = MysqlConnection(connection).fetch
+        ((locked,),) = await fetch("SELECT GET_LOCK(concat('dkron history ', database()), 5)")
+        if not locked:
+            raise HistoryAway("another server is creating the history's tables")
+        rows = await fetch(
+            "SELECT table_name FROM information_schema.tables "
+            "WHERE table_schema = database() "
+            "AND table_name IN ('dkron_history', 'execution', 'external_run', 'act', 'runs')"
+        )
+        names = {str(row[0]) for row in rows}
+        if "execution" in names and "dkron_history" not in names:
+            raise HistoryError("the history's database belongs to another program: name an empty one")
+        if "dkron_history" not in names:
+            await fetch("CREATE TABLE dkron_history (version INT PRIMARY KEY) ENGINE = InnoDB")
+        found = await fetch("SELECT version FROM dkron_history")
+        if not found:
+            await fetch("INSERT INTO dkron_history VALUES (0)")
+        version = found[0][0] if found else 0
+        for number, statements in enumerate(outstanding(MIGRATIONS, version), version + 1):
+            for statement in statements:
+                await fetch(statement)
+            await fetch(f"UPDATE dkron_history SET version = {number}")
+        if "external_run" not in names:
+            await fetch(EXTERNAL_RUN)
+        if "act" not in names:
+            await fetch(ACT)
+        if not await fetch(VERSION_KEY_HELD):
+            await self._add(connection, VERSION_KEY, NO_KEY)
+        if "runs" not in names:
+            await self._add(connection, RUNS, NO_VIEW)
+        await fetch("SELECT RELEASE_LOCK(concat('dkron history ', database()))")
+
+    async def _add(self, connection: Connection, statement: str, without: str) -> None:
+        """Execute a statement that the history can do without. Log `without` if the database rejects it."""
+        try:
+            await MysqlConnection(connection).fetch(statement)
+        except errors.MySQLError as error:
+            log.warning(without, error.args[-1])
+
+    def _tables(self, connection: Connection) -> SqlTables:
+        return SqlTables(MysqlConnection(connection))
+
+    async def _begin(self, connection: Connection) -> None:
+        fetch = MysqlConnection(connection).fetch
+        await fetch("BEGIN")
+        await fetch(_LOCK)
+
+    async def _commit(self, connection: Connection) -> None:
+        await MysqlConnection(connection).fetch("COMMIT")
+
+    def _translated(self, error: Exception) -> Exception:
+        if isinstance(error, OSError | TimeoutError | EOFError):
+            return HistoryAway(f"the history in MySQL failed: {error or type(error).__name__}")
+        if not isinstance(error, errors.MySQLError) or isinstance(error, errors.DataError):
+            return error
+        code = error.args[0] if error.args else None
+        reason = advised(str(error.args[-1])) if error.args else type(error).__name__
+        message = f"the history in MySQL failed: {reason} ({code})"
+        if code in _FULL:
+            return HistoryFull(f"{message}; free some space on its disk")
+        if code in _REJECTED:
+            advice = _USE_TLS if code in _WITHOUT_TLS and "ssl" not in self._dsn.partition("?")[2] else ""
+            return HistoryError(f"can't open the history in MySQL: {reason}{advice}")
+        if code in _AWAY or isinstance(error, errors.InterfaceError):
+            return HistoryAway(message)
+        return HistoryError(message)
+
+
+def create(options: HistoryOptions) -> History:
+    return MysqlHistory(options.url, password=options.current_password, output_limit=options.output_limit)

@@ -1,0 +1,278 @@
+"""The history in PostgreSQL."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from functools import lru_cache
+from ssl import PROTOCOL_TLS_CLIENT, SSLContext
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import parse_qsl, urlencode
+
+import asyncpg
+from asyncpg import Connection
+
+from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
+from dkronpy.storage.history.options import Password, in_url
+from dkronpy.storage.history.postgresql.schema import missing
+from dkronpy.storage.history.server import HistoryAway, ServerHistory, advised, load_files
+from dkronpy.storage.history.sql.indexed_tables import IndexedTables
+from dkronpy.storage.history.sql.statements import NAMED, Columns, Parameters, Rows, SqlConnection
+from dkronpy.storage.history.sql.tables import EXECUTION, KEY, OUTPUT, execution_rows, piece_rows, same_key
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from dkronpy.core.model.runs.execution import Execution
+    from dkronpy.storage.history.options import HistoryOptions
+    from dkronpy.storage.history.tables import Key
+
+# ---- The history's SQL in PostgreSQL's dialect.
+
+_ARRAYS: Final = {int: "bigint[]", str: "text[]", bytes: "bytea[]"}
+
+
+class PostgresConnection(SqlConnection):
+    """Takes any number of rows as one array for each column."""
+
+    contains = "position(CAST(:text AS bytea) IN data) > 0"
+    contains_any_case = (
+        "strpos(lower(encode(data, 'escape') COLLATE \"C\"), encode(CAST(:text AS bytea), 'escape')) > 0"
+    )
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+
+    async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
+        text, names = numbered(statement)
+        return await self._connection.fetch(text, *(parameters[name] for name in names))
+
+    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+        arrays = ", ".join(f"CAST(:w{n} AS {_ARRAYS[kind]})" for n, kind in enumerate(columns.values()))
+        parameters = {f"w{n}": list(values) for n, values in enumerate(zip(*rows, strict=True))}
+        return f"unnest({arrays}) AS wanted ({', '.join(columns)})", parameters
+
+    def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
+        return f"{column} = ANY(CAST(:{column}s AS text[]))", {f"{column}s": list(values)}
+
+    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
+        await self.insert_returning(table, columns, rows, otherwise)
+
+    async def insert_returning(self, table: str, columns: Columns, rows: Rows, clauses: str) -> Rows:
+        """Insert rows with `clauses` at the end of the statement. Return the rows of its RETURNING clause."""
+        source, parameters = self.wanted(columns, rows)
+        return await self.fetch(
+            f"INSERT INTO {table} ({', '.join(columns)}) SELECT * FROM {source} {clauses}", **parameters
+        )
+
+    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
+        source, parameters = self.wanted(columns, rows)
+        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in columns)
+        await self.fetch(f"DELETE FROM {table} USING {source} WHERE {same}", **parameters)
+
+
+@lru_cache(maxsize=2048)
+def numbered(statement: str) -> tuple[str, tuple[str, ...]]:
+    """Return a statement with `$1`, `$2`, ... for each `:name`, and the names in that order."""
+    numbers: dict[str, int] = {}
+
+    def number(match: re.Match[str]) -> str:
+        return f"${numbers.setdefault(match[1], len(numbers) + 1)}"
+
+    return NAMED.sub(number, statement), tuple(numbers)
+
+
+# ---- A history's tables in PostgreSQL, which inserts new rows without reading first.
+
+_RETURNING = f"RETURNING {', '.join(KEY)}"
+
+
+class PostgresTables(IndexedTables):
+    in_words = PostgresConnection.contains
+
+    def __init__(self, connection: PostgresConnection, *, indexed: bool = True) -> None:
+        super().__init__(connection, indexed=indexed)
+        self._postgres = connection
+
+    async def add(self, executions: Sequence[Execution]) -> tuple[set[Key], dict[Key, Execution]]:
+        rows = await self._postgres.insert_returning(
+            "execution",
+            EXECUTION,
+            execution_rows(executions),
+            f"ON CONFLICT (job, grp, attempt, node) DO NOTHING {_RETURNING}",
+        )
+        added: set[Key] = set(map(tuple, rows))
+        await self._put_external(execution for execution in executions if execution.key in added)
+        others = [e.key for e in executions if e.key not in added] if len(added) < len(executions) else ()
+        return added, await self.executions(others)
+
+    async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
+        new = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
+        rows = await self._postgres.insert_returning("output", OUTPUT, piece_rows(pieces), f"{new} {_RETURNING}")
+        return set(map(tuple, rows))
+
+
+# ---- Connections to a PostgreSQL server, or to a pooler such as PgBouncer in front of it.
+
+_OF_CONNECTION: Final = frozenset(
+    [
+        *("host", "port", "user", "password", "passfile", "dbname", "database", "service", "servicefile"),
+        *("sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword", "sslcrl", "sslnegotiation"),
+        *("ssl_min_protocol_version", "ssl_max_protocol_version", "target_session_attrs", "krbsrvname", "gsslib"),
+        *("application_name", "options"),
+    ]
+)
+"""The parameters of a URL that are for connecting. All others are settings of the session."""
+_OPTION: Final = re.compile(r"\s*(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\\\s])*)\s*")
+"""A setting in the parameter `options`."""
+_PLANS: Final = {"seq_page_cost": "0.01", "random_page_cost": "0.01"}
+"""Make the planner choose the index that reads the fewest rows. With the usual costs, it prefers to read many times as
+many rows if they probably lie together on the disk."""
+
+
+class PostgresServer:
+    """Connects to the server at a URL.
+
+    A pooler may serve each transaction over another session, which other clients share. So the settings and prepared
+    statements of a session are only used on a direct connection. Settings are never sent while connecting, because
+    PgBouncer rejects or drops them."""
+
+    def __init__(self, dsn: str, password: Password) -> None:
+        self._dsn, settings = separated(dsn)
+        self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
+        values = ", ".join(f"({_quoted(name)}, {_quoted(value)})" for name, value in (_PLANS | settings).items())
+        self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
+        self._password = password
+        self.pooled = False
+        """Whether a pooler has been noticed."""
+
+    @property
+    def begin(self) -> str:
+        """The SQL that begins a transaction with the settings."""
+        return f"BEGIN; SELECT set_config(name, value, true) {self._settings}" if self.pooled else "BEGIN"
+
+    async def connect(self) -> Connection:
+        if not self.pooled:
+            connection = await self._connection()
+            # A pooler doesn't pass on the id of the server's process.
+            direct = f"WHERE pg_backend_pid() = {connection.get_server_pid()}"
+            try:
+                done = await connection.execute(f"SELECT set_config(name, value, false) {self._settings} {direct}")
+            except BaseException:
+                connection.terminate()
+                raise
+            if done != "SELECT 0":
+                return connection
+            connection.terminate()
+            self.pooled = True
+        return await self._connection(statement_cache_size=0)
+
+    async def _connection(self, **options: int) -> Connection:
+        # asyncpg's errors don't name the file, and it would wait for one that hangs in the event loop.
+        await asyncio.to_thread(load_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
+        password = await asyncio.to_thread(self._password)
+        return await asyncpg.connect(
+            self._dsn, password=password, server_settings={"application_name": "dkronpy"}, **options
+        )
+
+
+def separated(dsn: str) -> tuple[str, dict[str, str]]:
+    """Return a URL without the settings of the session, and these."""
+    address, _, query = dsn.partition("?")
+    parameters = parse_qsl(query, keep_blank_values=True)
+    settings = {name: value for name, value in parameters if name not in _OF_CONNECTION}
+    kept: list[tuple[str, str]] = []
+    for name, value in parameters:
+        if name == "options":
+            for setting, text in _OPTION.findall(value):
+                settings[setting.replace("-", "_")] = re.sub(r"\\(.)", r"\1", text)
+            value = _OPTION.sub(" ", value).strip()  # some providers expect other things there
+        if value and name in _OF_CONNECTION:
+            kept.append((name, value))
+    return f"{address}?{urlencode(kept)}" if kept else address, settings
+
+
+def _quoted(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
+# ---- The history in PostgreSQL.
+
+_LOCK: Final = "SELECT pg_advisory_xact_lock(hashtext('dkron history'), hashtext(current_schema()))"
+_AWAY: Final = (
+    OSError,
+    TimeoutError,
+    asyncpg.PostgresConnectionError,
+    asyncpg.OperatorInterventionError,
+    asyncpg.TooManyConnectionsError,
+    asyncpg.ReadOnlySQLTransactionError,  # another server may be the primary by now
+)
+_CLOSED: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
+
+
+class PostgresHistory(ServerHistory[Connection]):
+    """A history in a database of its own, or in a schema of its own (`?search_path=NAME`).
+
+    `dsn` is `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` with libpq's options, such as `sslmode`."""
+
+    def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
+        super().__init__(output_limit)
+        self._server = PostgresServer(dsn, password)
+
+    async def _connect(self) -> Connection:
+        return await self._server.connect()
+
+    def _drop(self, connection: Connection) -> None:
+        connection.terminate()
+
+    async def _migrate(self, connection: Connection) -> None:
+        await connection.execute(self._server.begin)
+        if await missing(connection):
+            # Another server may be making the same changes. This transaction has noted which tables are missing, and
+            # does not always see new ones, so a new one looks again.
+            await connection.execute("ROLLBACK")
+            await self._begin(connection)
+            for change in await missing(connection):
+                await change.make(connection)
+        ((self._indexed,),) = await connection.fetch("SELECT to_regclass('output_words') IS NOT NULL")
+        await connection.execute("COMMIT")
+
+    @asynccontextmanager
+    async def _reading(self, connection: Connection) -> AsyncGenerator[None]:
+        if not self._server.pooled:
+            yield
+            return
+        await connection.execute(self._server.begin)
+        yield
+        await connection.execute("COMMIT")
+
+    def _tables(self, connection: Connection) -> PostgresTables:
+        return PostgresTables(PostgresConnection(connection), indexed=self._indexed)
+
+    async def _begin(self, connection: Connection) -> None:
+        await connection.execute(f"{self._server.begin}; {_LOCK}")
+
+    async def _commit(self, connection: Connection) -> None:
+        await connection.execute("COMMIT")
+
+    def _translated(self, error: Exception) -> Exception:
+        message = advised(f"the history in PostgreSQL failed: {error or type(error).__name__}")
+        match error:
+            case asyncpg.DiskFullError():
+                return HistoryFull(f"{message}; free some space on its disk")
+            case asyncpg.InvalidAuthorizationSpecificationError() | asyncpg.InvalidCatalogNameError():
+                return HistoryError(f"can't open the history in PostgreSQL: {error}")
+            case ValueError() if isinstance(error, asyncpg.InterfaceError):  # a parameter that PostgreSQL can't hold
+                return error
+            case _ if isinstance(error, _AWAY + _CLOSED):
+                return HistoryAway(message)
+            case asyncpg.PostgresError():
+                return HistoryError(message)
+            case _:
+                return error
+
+
+def create(options: HistoryOptions) -> History:
+    return PostgresHistory(options.url, password=options.current_password, output_limit=options.output_limit)

@@ -1,0 +1,241 @@
+"""A history in a database server."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from abc import abstractmethod
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from ssl import SSLContext
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+
+import msgspec
+
+from dkronpy.storage.history.contract import HistoryError
+from dkronpy.storage.history.database import DatabaseHistory, Turns
+
+if TYPE_CHECKING:
+    from dkronpy.core.model.runs.execution import Execution, OutputChunk
+    from dkronpy.storage.history.contract import OutputLimit
+    from dkronpy.storage.history.tables import T, Tables, Work
+
+log = logging.getLogger(__name__)
+
+# ---- A pool of connections to a server.
+
+C = TypeVar("C")
+
+
+class Connections(Generic[C]):
+    """Lends at most `limit` connections at a time. `connect` makes one when none is idle; `drop` ends one."""
+
+    def __init__(self, connect: Callable[[], Awaitable[C]], drop: Callable[[C], None], limit: int) -> None:
+        self._connect = connect
+        self._drop = drop
+        self._free = asyncio.Semaphore(limit)
+        self._idle: list[C] = []
+
+    @asynccontextmanager
+    async def use(self) -> AsyncGenerator[C]:
+        """Lend a connection to the caller alone. If the block raises, end it and all idle ones: what broke one has
+        probably broken them too."""
+        async with self._free:
+            connection = self._idle.pop() if self._idle else await self._connect()
+            try:
+                yield connection
+            except BaseException:
+                self._drop(connection)
+                self.drop_idle()
+                raise
+            self._idle.append(connection)
+
+    def drop_idle(self) -> None:
+        """End the connections that are not in use."""
+        while self._idle:
+            self._drop(self._idle.pop())
+
+
+# ---- The files for TLS that the URL of a database names.
+
+
+class Names(NamedTuple):
+    """What the options of a URL are called. In MongoDB, the certificate's file also has its key."""
+
+    authority: str
+    certificate: str
+    key: str
+    password: str
+
+
+LIBPQ: Final = Names("sslrootcert", "sslcert", "sslkey", "sslpassword")
+
+
+def load_files(context: SSLContext, options: Mapping[str, str], names: Names = LIBPQ) -> None:
+    """Trust the CA in a file, and present the certificate in another, where `options` name them. Raises ValueError,
+    which names the files."""
+    used = [names.authority]
+    try:
+        if names.authority in options:
+            context.load_verify_locations(options[names.authority])
+        used = [names.certificate, names.key]
+        if names.certificate in options:
+            password = options.get(names.password, "")
+            context.load_cert_chain(options[names.certificate], options.get(names.key), password)
+    except OSError as error:  # includes ssl.SSLError
+        files = " and ".join(f"{name} {options[name]}" for name in used if name in options)
+        raise ValueError(f"can't use {files}: {error}; the agent's user must be able to read them, as PEM") from error
+
+
+def advised(message: str) -> str:
+    """Return the message of an error with what to do if the server's certificate is rejected."""
+    if "certificate verify failed" not in message.lower():
+        return message
+    return f"{message}; the history's URL must name the CA that signed the server's certificate, and its host name"
+
+
+# ---- A history in a database server: reads share a few connections, writes follow each other.
+
+M = TypeVar("M")
+
+
+CONNECTIONS: Final = 4
+CONNECT_TIMEOUT: Final = 5.0
+ANSWER_TIMEOUT: Final = 30.0
+"""Seconds for all statements of one transaction together."""
+
+NO_VIEW: Final = "the history has no view `runs` for queries in SQL, because the database rejects it: %s"
+NO_KEY: Final = (
+    "a table of the history has no primary key, which replication may need, because the database rejects it: %s"
+)
+
+
+def outstanding(migrations: Sequence[M], version: int) -> Sequence[M]:
+    """Return the migrations that a schema of `version` lacks. Raises HistoryError if the schema is newer."""
+    if version > len(migrations):
+        raise HistoryError(
+            f"the history has schema {version}, but this version of dkronpy only knows schemas up to "
+            f"{len(migrations)}: start the newer version that wrote it, or name an empty database"
+        )
+    return migrations[version:]
+
+
+class HistoryAway(HistoryError):
+    """The server can't be reached, or the connection broke."""
+
+
+class ServerHistory(DatabaseHistory, Generic[C]):
+    """A history that may come and go: it opens even while its server is down, and every call connects if needed.
+
+    If a connection breaks, the work is done once more. That is harmless because all writes are idempotent, and it hides
+    a restart of the server."""
+
+    def __init__(self, output_limit: OutputLimit) -> None:
+        super().__init__(output_limit)
+        self._turns = Turns(self._record_all)
+        self._connections = Connections(self._migrated_connection, self._drop, CONNECTIONS)
+        self._migrating = asyncio.Lock()
+        self._migrated = False
+
+    @abstractmethod
+    async def _connect(self) -> C: ...
+
+    @abstractmethod
+    def _drop(self, connection: C) -> None:
+        """End a connection at once."""
+
+    @abstractmethod
+    async def _migrate(self, connection: C) -> None:
+        """Update the schema to the newest version. Raises HistoryError if it is newer or belongs to another program."""
+
+    @abstractmethod
+    def _tables(self, connection: C) -> Tables: ...
+
+    def _reading(self, connection: C) -> AbstractAsyncContextManager[None]:
+        """Return the context for work that only reads."""
+        del connection
+        return nullcontext()
+
+    @abstractmethod
+    async def _begin(self, connection: C) -> None:
+        """Begin a transaction that no other writer's overlaps."""
+
+    @abstractmethod
+    async def _commit(self, connection: C) -> None: ...
+
+    @abstractmethod
+    def _translated(self, error: Exception) -> Exception:
+        """Return the HistoryError for an error of the database, and any other error unchanged."""
+
+    async def open(self) -> None:
+        self._turns.start()
+        try:
+            async with self._connections.use():
+                pass
+        except HistoryAway as error:
+            log.warning("can't reach the history yet, trying again when it is needed: %s", error)
+        except BaseException:
+            await self.close()
+            raise
+
+    async def close(self) -> None:
+        """Finish the accepted writes, then disconnect."""
+        await self._turns.stop()
+        self._connections.drop_idle()
+
+    async def _migrated_connection(self) -> C:
+        connection: Any = None
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT):
+                connection = await self._connect()
+            async with self._migrating:
+                if not self._migrated:
+                    await self._migrate(connection)
+                    self._migrated = True
+        except Exception as error:
+            if connection is not None:
+                self._drop(connection)
+            translated = self._translated(error)
+            if translated is error and isinstance(error, ValueError):
+                translated = HistoryError(f"can't open the history: {error}")
+            if translated is error:
+                raise
+            raise translated from error
+        return connection
+
+    async def _run(self, work: Work[T], *, writing: bool) -> T:
+        try:
+            return await self._attempt(work, writing=writing)
+        except HistoryAway:
+            return await self._attempt(work, writing=writing)
+
+    async def _attempt(self, work: Work[T], *, writing: bool) -> T:
+        try:
+            async with self._connections.use() as connection, asyncio.timeout(ANSWER_TIMEOUT):
+                if not writing:
+                    async with self._reading(connection):
+                        return await work(self._tables(connection))
+                await self._begin(connection)
+                result = await work(self._tables(connection))
+                await self._commit(connection)
+                return result
+        except msgspec.MsgspecError as error:
+            raise HistoryError(f"a record of the history is damaged: {error}; restore a copy") from error
+        except Exception as error:
+            translated = self._translated(error)
+            if translated is error:
+                raise
+            raise translated from error
+
+    async def _read(self, work: Work[T]) -> T:
+        self._turns.check_open()
+        return await self._run(work, writing=False)
+
+    async def _write(self, work: Work[T]) -> T:
+        return await self._turns.do(lambda: self._run(work, writing=True))
+
+    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        await self._turns.write(executions, chunks)
+
+    async def _record_all(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        await self._run(lambda tables: self._record(tables, executions, chunks), writing=True)

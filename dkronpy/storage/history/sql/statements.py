@@ -1,0 +1,317 @@
+"""SQL that all dialects share: connections, acts, pages and searches."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any, ClassVar, Final
+
+import msgspec
+
+from dkronpy.core.model.auth.activity import Action, AuditEntry
+from dkronpy.core.model.runs.execution import State
+from dkronpy.storage.history.contract import AuditLog, AuditQuery, Found
+from dkronpy.storage.history.rules import ENDED, bounds, parts_of
+from dkronpy.storage.history.text import Needle
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+# ---- A connection to an SQL database, and the differences in its dialect.
+
+Parameters = dict[str, Any]
+Columns = Mapping[str, type[int] | type[str] | type[bytes]]
+"""A table's columns, in order, and their types."""
+Rows = Sequence[Sequence[Any]]
+
+NAMED: Final = re.compile(r":([a-z_]+\d*)")
+"""A parameter in a statement, such as `:job`."""
+
+
+class SqlConnection(ABC):
+    """The defaults are those of SQLite and PostgreSQL."""
+
+    join: ClassVar = "JOIN"
+    """The join that looks up a table's rows for each row of `wanted`, one after another."""
+    merges_ranges: ClassVar = False
+    """Whether the database merges a union of ordered ranges without reading them to the end."""
+    on_conflict: ClassVar = "ON CONFLICT ({key}) DO UPDATE SET"
+    new_value: ClassVar = "excluded.{column}"
+    """In an upsert, the value that was to be inserted."""
+    contains: ClassVar[str]
+    """The condition that the column `data` contains the bytes `:text`."""
+    contains_any_case: ClassVar[str]
+    """The same for a `:text` in lower case, whatever the case of `data`."""
+    appended: ClassVar = "data || :data"
+    """The bytes of the column `data` followed by `:data`."""
+
+    def hint(self, index: str | None) -> str:
+        """Return what to add to a table's name to force the use of `index` (None: the primary key)."""
+        del index
+        return ""
+
+    def searchable(self, text: Needle) -> bytes:
+        """Return as much of a text as the database can search for."""
+        return text.clue
+
+    @abstractmethod
+    async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
+        """Execute a statement with a value for each `:name` in it, and return its rows."""
+
+    @abstractmethod
+    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+        """Return the SQL of a table `wanted` that holds `rows`, to follow FROM, and its parameters."""
+
+    @abstractmethod
+    def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
+        """Return the condition that a column has one of these texts, of which there may be thousands, and its
+        parameters."""
+
+    @abstractmethod
+    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
+        """Insert rows; `otherwise` is the clause for those whose key exists."""
+
+    @abstractmethod
+    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
+        """Delete the rows that have these values in `columns`."""
+
+    async def upsert(self, table: str, columns: Columns, key: Sequence[str], rows: Rows, *, add: bool = False) -> None:
+        """Insert rows. Where the key exists, replace the other columns, or add to them."""
+        changes: list[str] = []
+        for column in columns:
+            if column not in key:
+                value = self.new_value.format(column=column)
+                changes.append(f"{column} = {table}.{column} + {value}" if add else f"{column} = {value}")
+        otherwise = f"{self.on_conflict.format(key=', '.join(key))} {', '.join(changes)}"
+        await self.insert(table, columns, rows, otherwise)
+
+
+class RowByRowConnection(SqlConnection):
+    """Inserts and deletes with one statement that is executed for each row."""
+
+    placeholder: ClassVar = "?"
+
+    @abstractmethod
+    async def execute_many(self, statement: str, rows: Rows) -> None:
+        """Execute a statement for each row, whose values take the place of its placeholders."""
+
+    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
+        values = ", ".join([self.placeholder] * len(columns))
+        await self.execute_many(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({values}) {otherwise}", rows)
+
+    async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
+        conditions = " AND ".join(f"{column} = {self.placeholder}" for column in columns)
+        await self.execute_many(f"DELETE FROM {table} WHERE {conditions}", rows)
+
+
+# ---- The table of acts in SQL.
+
+_ACT: Final[Columns] = {"id": str, "who": str, "action": str, "kind": str, "name": str, "origin": str, "record": bytes}
+_LONGEST: Final = 250
+"""Characters of a text by which acts are found."""
+_PRUNED: Final = 2000
+
+_encode: Final = msgspec.json.Encoder().encode
+_decode: Final = msgspec.json.Decoder(AuditEntry).decode
+
+
+class SqlAuditLog(AuditLog):
+    def __init__(self, sql: SqlConnection) -> None:
+        self._sql = sql
+
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
+        rows = [
+            (id, *map(_short, (act.by, act.action, act.kind, act.name, act.origin)), _encode(act))
+            for id, act in acts.items()
+        ]
+        await self._sql.upsert("act", _ACT, ("id",), rows)
+
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
+        conditions, parameters = ["id >= :since"], dict[str, Any](since=query.since, limit=limit)
+        if query.before:
+            conditions.append("id < :before")
+            parameters["before"] = query.before
+        for column, value in (
+            ("who", query.by),
+            ("action", query.action),
+            ("kind", query.kind),
+            ("origin", query.origin),
+        ):
+            if value:
+                conditions.append(f"{column} = :{column}")
+                parameters[column] = _short(value)
+        if query.names:
+            names = {f"name{n}": _short(name) for n, name in enumerate(query.names)}
+            conditions.append(f"name IN ({', '.join(f':{name}' for name in names)})")
+            parameters |= names
+        if query.allowed is not None:
+            conditions.append(f"action {'<>' if query.allowed else '='} '{Action.REFUSED}'")
+        rows = await self._sql.fetch(
+            f"SELECT id, record FROM act WHERE {' AND '.join(conditions)} ORDER BY id DESC LIMIT :limit", **parameters
+        )
+        return [(_text(id), _decode(record)) for id, record in rows]
+
+    async def prune(self, before: str) -> None:
+        rows = await self._sql.fetch(
+            "SELECT id FROM act WHERE id < :before ORDER BY id LIMIT :limit", before=before, limit=_PRUNED
+        )
+        if rows:
+            await self._sql.fetch("DELETE FROM act WHERE id <= :last", last=_text(rows[-1][0]))
+
+
+def _short(text: str) -> str:
+    """Return what every database takes."""
+    return text.replace("\0", "")[:_LONGEST]
+
+
+def _text(value: str | bytes) -> str:
+    return value.decode() if isinstance(value, bytes) else value
+
+
+# ---- SQL that lists executions in pages, and counts them.
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from dkronpy.storage.history.contract import Position, Query
+
+    Statement = tuple[str, Parameters]
+
+POSITION = "grp, attempt, node, job"
+"""The columns of a `Position`."""
+_ORDER = "ORDER BY grp DESC, attempt DESC, node, job"
+
+
+def page_statements(
+    sql: SqlConnection, query: Query, after: Position | None, columns: str = f"{POSITION}, record"
+) -> Iterator[Statement]:
+    """Yield statements that together list the executions after a position, in the query's order: all rows of one come
+    before those of the next. Each also takes `:limit`.
+
+    The order mixes directions, so the rows after a position are not one range of an index. They are a sequence of
+    ranges that share fewer and fewer leading columns with the position, and each gets its own statement.
+    """
+    since, until = bounds(query)
+    if after is not None and since <= after.group <= until:
+        same = {"grp": after.group, "attempt": after.attempt}
+        node = {"after_node": after.node}
+        if query.job is None:
+            later_job = "grp = :grp AND attempt = :attempt AND node = :after_node AND job > :after_job"
+            yield _page(sql, query, columns, later_job, {**same, **node, "after_job": after.job})
+        if query.node is None:
+            later_node = "grp = :grp AND attempt = :attempt AND node > :after_node"
+            yield _page(sql, query, columns, later_node, same | node)
+        yield _page(sql, query, columns, "grp = :grp AND attempt < :attempt", same)
+    if after is not None:
+        until = min(until, after.group - 1)
+    if since <= until:
+        yield _page(sql, query, columns, "grp BETWEEN :since AND :until", {"since": since, "until": until})
+
+
+def count_statement(sql: SqlConnection, query: Query) -> Statement:
+    """Return the statement that counts the matching executions, in an index that holds no records."""
+    conditions, parameters = _conditions(sql, query)
+    index = sql.hint(_index(parts_of(query)[0]) or "by_job_state")
+    states = query.states
+    ranged = query.group is not None or query.since is not None or query.until is not None
+    if ranged:
+        conditions.append("grp BETWEEN :since AND :until")
+        parameters["since"], parameters["until"] = bounds(query)
+    if states is None and (ranged or query.jobs is not None):
+        states = frozenset(State)  # in the index, the state comes before the group
+    if states is not None:
+        conditions.append(_in_states(states))
+    if not conditions:
+        return "SELECT count(*) FROM execution", parameters
+    return f"SELECT count(*) FROM execution{index} WHERE {' AND '.join(conditions)}", parameters
+
+
+def _conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list[str], Parameters]:
+    """Return the conditions on the job and the node. `number` distinguishes the jobs of several parts."""
+    conditions: list[str] = []
+    parameters: Parameters = {}
+    if query.job is not None:
+        conditions.append(f"job = :job{number}")
+        parameters[f"job{number}"] = query.job
+    if query.node is not None:
+        conditions.append("node = :node")
+        parameters["node"] = query.node
+    if query.jobs is not None:
+        among, names = sql.one_of("job", query.jobs)
+        conditions.append(among)
+        parameters |= names
+    return conditions, parameters
+
+
+def _in_states(states: Collection[State]) -> str:
+    return "state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")"
+
+
+def _index(query: Query) -> str | None:
+    """Return the index to use; None for the primary key. Without statistics, planners prefer the primary key's range to
+    an index with more equalities."""
+    if query.node is not None:
+        return "by_node" if query.job is None else "by_job_node"
+    if query.job is None:
+        return "by_state"
+    most = query.states is None or query.states.issuperset(ENDED)  # fires that did not run are merged, so they are few
+    return None if most else "by_job_state"
+
+
+def _page(sql: SqlConnection, query: Query, columns: str, range_: str, parameters: Parameters) -> Statement:
+    """Return the statement that lists the matching executions in one range.
+
+    Every index except the primary key has the state before the columns of the order, so each state is a range of its
+    own. SQLite merges these ranges without sorting and stops at the limit. In other databases, each is limited."""
+    selects: list[str] = []
+    values = dict(parameters)
+    for number, part in enumerate(parts_of(query)):
+        general, named = _conditions(sql, part, number)
+        values |= named
+        index = _index(part)
+        hint = "" if index is None else sql.hint(index)
+        if index is None and part.states is not None:
+            general.append(_in_states(part.states))
+        for state in sorted(part.states or State) if index else [None]:
+            conditions = [*general, *([f"state = '{state}'"] if state else []), range_]
+            selects.append(f"SELECT {columns} FROM execution{hint} WHERE {' AND '.join(conditions)}")
+    if len(selects) > 1 and not sql.merges_ranges:
+        selects = [f"SELECT * FROM ({text} {_ORDER} LIMIT :limit) AS s{n}" for n, text in enumerate(selects)]
+    return f"{' UNION ALL '.join(selects)} {_ORDER} LIMIT :limit", values
+
+
+# ---- What an index of the words in outputs can say about a text.
+
+Span = tuple[int, int]
+"""The first and last group of consecutive runs."""
+
+
+def words_of(outputs: Iterable[bytes]) -> bytes:
+    """Return each word of some outputs once, between spaces. Words are what whitespace separates."""
+    return b" %b " % b" ".join(set(b" ".join(outputs).split()))
+
+
+def word_parts(text: bytes) -> list[bytes]:
+    """Return what the `words_of` outputs contain if one of the outputs contains `text`, the longest part first."""
+    parts = [b" %b " % word for word in (b".%b." % text).split()]
+    parts[0] = parts[0][2:]
+    parts[-1] = parts[-1][:-2]
+    return sorted(set(parts), key=len, reverse=True)
+
+
+def possible_spans(blocks: Sequence[tuple[int, bool]], above: int, until: int) -> list[Span]:
+    """Return the spans among the groups > `above` and <= `until` whose runs may match, newest first.
+
+    `blocks` are (upto, whether its runs may match), newest first. Groups above the first one may match, too."""
+    spans: list[Span] = []
+    for (upto, match), (lower, _) in pairwise([(until, True), *blocks, (above, False)]):
+        first, last = max(lower, above) + 1, min(upto, until)
+        if not match or first > last:
+            continue
+        if spans and spans[-1][0] == last + 1:
+            spans[-1] = (first, spans[-1][1])
+        else:
+            spans.append((first, last))
+    return spans

@@ -1,0 +1,123 @@
+"""The history in SQLite."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from dkronpy.storage.history.contract import OutputLimit, everything
+from dkronpy.storage.history.database import DatabaseHistory
+from dkronpy.storage.history.sql.indexed_tables import IndexedTables
+from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
+from dkronpy.storage.history.sqlite.database import Database
+from dkronpy.storage.history.sqlite.schema import KNOWN_WRITER
+from dkronpy.storage.history.text import Needle
+
+if TYPE_CHECKING:
+    import sqlite3
+    from collections.abc import Callable, Collection, Coroutine, Sequence
+
+    from dkronpy.core.model.runs.execution import Execution, OutputChunk
+    from dkronpy.storage.history.contract import History
+    from dkronpy.storage.history.options import HistoryOptions
+    from dkronpy.storage.history.tables import DayChange, T, Work
+
+# ---- The history's SQL in SQLite's dialect.
+
+
+class SqliteConnection(RowByRowConnection):
+    """SQLite answers immediately, so no method ever suspends."""
+
+    join = "CROSS JOIN"
+    merges_ranges = True
+    contains = "instr(data, :text) > 0"
+    contains_any_case = "contains_any_case(data, :text)"
+    appended = "CAST(data || :data AS BLOB)"
+
+    def __init__(self, connection: sqlite3.Connection) -> None:
+        self._connection = connection
+
+    def hint(self, index: str | None) -> str:
+        return " NOT INDEXED" if index is None else f" INDEXED BY {index}"
+
+    def searchable(self, text: Needle) -> bytes:
+        return text.data
+
+    async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
+        return self._connection.execute(statement, parameters).fetchall()
+
+    async def execute_many(self, statement: str, rows: Rows) -> None:
+        self._connection.executemany(statement, rows)
+
+    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+        # One parameter keeps the statement the same for any number of rows.
+        values = ", ".join(f"json_extract(value, '$[{n}]') AS {column}" for n, column in enumerate(columns))
+        return f"(SELECT {values} FROM json_each(:rows)) AS wanted", {"rows": msgspec.json.encode(rows).decode()}
+
+    def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
+        texts = msgspec.json.encode(list(values)).decode()
+        return f"{column} IN (SELECT value FROM json_each(:{column}s))", {f"{column}s": texts}
+
+
+# ---- A history's tables in SQLite, which keep the index for searches by text up to date without a trigger for each
+# execution.
+
+
+class SqliteTables(IndexedTables):
+    in_words = "contains(data, :text)"
+
+    async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
+        await super().put(executions, days)
+        await self.empty_blocks({execution.group for execution in executions})
+        if days:
+            await self._sql.fetch(KNOWN_WRITER)
+
+
+# ---- The history of a single server: an SQLite database beside the embedded store.
+
+
+class SqliteHistory(DatabaseHistory):
+    """A history in the file `path`, which is created if needed."""
+
+    def __init__(self, path: Path, *, output_limit: OutputLimit = everything) -> None:
+        super().__init__(output_limit)
+        self._database = Database(path)
+
+    async def open(self) -> None:
+        await self._database.open()
+
+    async def close(self) -> None:
+        """Finish the accepted writes, then close the file."""
+        await self._database.close()
+
+    async def _read(self, work: Work[T]) -> T:
+        return await self._database.read(on_connection(work))
+
+    async def _write(self, work: Work[T]) -> T:
+        return await self._database.write(on_connection(work))
+
+    async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        await self._write(lambda tables: self._record(tables, executions, chunks))
+
+
+def create(options: HistoryOptions) -> History:
+    return SqliteHistory(Path(options.url.removeprefix("sqlite:")), output_limit=options.output_limit)
+
+
+def on_connection(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
+    """Return `work` as a plain function for the threads of `Database`."""
+    return lambda connection: _result(work(SqliteTables(SqliteConnection(connection))))
+
+
+def _result(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that never suspends, and return its result. It needs no event loop.
+
+    All histories share the same code, written with `await`: database servers answer later, SQLite immediately."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+    coroutine.close()
+    raise RuntimeError("work on an SQLite history must not wait for anything else")

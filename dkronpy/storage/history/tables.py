@@ -1,0 +1,214 @@
+"""The operations that a history needs from a database. The rules that use them are in `recording`, `output` and
+`retention`, and are the same for every database."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.storage.history.contract import LOOKED_AT, AuditLog, DayCount, Position, Query
+from dkronpy.storage.history.rules import LOWEST
+from dkronpy.storage.history.text import Needle
+
+T = TypeVar("T")
+
+Key = tuple[str, int, int, str]
+"""(job, group, attempt, node)."""
+Piece = tuple[int, bytes]
+"""(start, bytes): a part of an execution's output. The pieces of one output do not overlap."""
+DayChange = tuple[Key, str, int, int]
+"""The change of a day's counters when an execution is written: (key, YYYY-MM-DD, successes, failures)."""
+
+
+class Extent(NamedTuple):
+    """The place of a piece in its output."""
+
+    start: int
+    length: int
+
+
+class Indexed(NamedTuple):
+    """How far the current round of keeping up the index for searches by text has come, as groups."""
+
+    filled: int = LOWEST
+    """Emptied blocks up to here have been filled."""
+    swept: int = LOWEST
+    """Blocks up to here have been checked for deleted runs."""
+
+
+class Tables(ABC):
+    """A history's tables, over one connection: executions, pieces of output, counters of days, figures and merge
+    limits.
+
+    A job's merge limit is the newest group up to which neighbouring skipped or missed fires are merged into one record.
+    """
+
+    acts: AuditLog
+
+    # ---- executions
+
+    @abstractmethod
+    async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
+        """Return the executions that exist."""
+
+    @abstractmethod
+    async def find(self, external_id: str) -> list[Execution]:
+        """Return the executions with this id in the system that ran them, in any order."""
+
+    @abstractmethod
+    async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
+        """Insert or replace executions, and add to the counters of days. The keys are distinct."""
+
+    async def add(self, executions: Sequence[Execution]) -> tuple[set[Key], dict[Key, Execution]]:
+        """Insert new executions where that is faster than reading first. Return the keys of those inserted, and the
+        stored records of the others. The keys are distinct."""
+        return set(), await self.executions([execution.key for execution in executions])
+
+    @abstractmethod
+    async def remove(self, keys: Sequence[Key]) -> None:
+        """Delete executions and their output."""
+
+    @abstractmethod
+    async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
+        """Return the first `limit` executions that match and come after a position."""
+
+    async def suspects(
+        self, query: Query, text: Needle, after: Position | None
+    ) -> tuple[list[Execution], Position | None]:
+        """Return those of the next executions whose output may contain `text`, in order, and the position of the last
+        one examined (None at the end)."""
+        del text
+        page = await self.page(query, after, LOOKED_AT)
+        last = page[-1] if len(page) == LOOKED_AT else None
+        return page, None if last is None else Position(last.group, last.attempt, last.node, last.job)
+
+    async def index(self, done: Indexed) -> tuple[Indexed, bool]:
+        """Index some hundred outputs for `suspects`, where the database has such an index. Return the progress and
+        whether more remain."""
+        return done, False
+
+    @abstractmethod
+    async def count(self, query: Query) -> int:
+        """Return the number of executions that match."""
+
+    @abstractmethod
+    async def neighbours(self, job: str, group: int) -> list[Execution]:
+        """Return the job's last execution before `group`, one in it and the first one after it, where they exist."""
+
+    @abstractmethod
+    async def previous(self, job: str, state: State, group: int) -> Execution | None:
+        """Return the job's newest execution in `state` before `group`."""
+
+    # ---- output
+
+    async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
+        """Insert the first pieces of outputs that have none, where that is faster than reading first. Return the keys
+        of those outputs."""
+        del pieces
+        return set()
+
+    @abstractmethod
+    async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
+        """Return the place of each output's last piece."""
+
+    @abstractmethod
+    async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
+        """Return the places of the pieces that overlap [begin, end), in order. The first may end before `begin`."""
+
+    @abstractmethod
+    async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
+        """Return the same pieces as `extents`, with their bytes."""
+
+    @abstractmethod
+    async def next_start(self, key: Key, place: int) -> int:
+        """Return the start of the first piece that begins after `place`. There must be one."""
+
+    @abstractmethod
+    async def append(self, key: Key, start: int, data: bytes) -> None:
+        """Add bytes to the end of the piece that begins at `start`."""
+
+    @abstractmethod
+    async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None: ...
+
+    @abstractmethod
+    async def trim(self, key: Key, kept_from: int) -> None:
+        """Delete the pieces that end at or before `kept_from`."""
+
+    @abstractmethod
+    async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
+        """Return each output's size and the pieces that hold its last bytes, as many as `lengths` says, in order."""
+
+    # ---- counters, merge limits and figures
+
+    @abstractmethod
+    async def days(self, first: str, last: str) -> list[DayCount]:
+        """Return the stored counters of these days."""
+
+    @abstractmethod
+    async def ends(self, jobs: frozenset[str], since: int, until: int) -> list[tuple[int, State, int]]:
+        """Return how many runs of these jobs ended between two times (ns, inclusive), by UTC day and state: as (a time
+        in the day, state, number)."""
+
+    @abstractmethod
+    async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
+        """Return the merge limits of those jobs that have one."""
+
+    @abstractmethod
+    async def set_merge_limit(self, job: str, group: int) -> None: ...
+
+    @abstractmethod
+    async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
+        """Delete the merge limits of those jobs that have no executions left."""
+
+    @abstractmethod
+    async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
+        """Return the figures of these jobs, in any order."""
+
+    @abstractmethod
+    async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
+        """Return the first `limit` figures of jobs whose names come after `after`, ordered by the names' bytes."""
+
+    @abstractmethod
+    async def put_figures(self, figures: Sequence[JobFigures]) -> None:
+        """Insert or replace figures. The jobs are distinct."""
+
+    @abstractmethod
+    async def remove_figures(self, job: str) -> None: ...
+
+    # ---- retention: each state is searched in its own range of an index
+
+    @abstractmethod
+    async def next_job(self, after: str) -> str | None:
+        """Return the first job with executions whose name comes after `after`."""
+
+    @abstractmethod
+    async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
+        """Return the group that has `number` newer ones, counting only groups with an execution in `states`."""
+
+    @abstractmethod
+    async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
+        """Return at most `limit` executions in `states` (None: any) with group <= `until`, the oldest of each state."""
+
+    @abstractmethod
+    async def ended_before(self, job: str, states: Collection[State], before: int, limit: int) -> list[Key]:
+        """Return at most `limit` executions in `states` that ended before a time (ns), the oldest of each state."""
+
+    @abstractmethod
+    async def first_end(self, job: str, states: Collection[State]) -> int | None:
+        """Return the time (ns) at which the first execution in `states` ended."""
+
+    @abstractmethod
+    async def over_size(self, job: str, size: int, limit: int) -> int | None:
+        """Return the newest group that no longer fits: its output and that of all newer groups exceed `size` bytes,
+        counting at most `limit` for each execution. The newest group with output always fits."""
+
+    @abstractmethod
+    async def unmerged_groups(self, job: str, above: int) -> list[int]:
+        """Return the job's groups > `above` with skipped or missed fires, oldest first."""
+
+
+Work = Callable[[Tables], Coroutine[Any, Any, T]]
+"""Work for one transaction. It is called again if the transaction fails, so it must not keep state."""

@@ -1,0 +1,149 @@
+"""Creates and checks the embedded store's file, and explains its errors."""
+
+from __future__ import annotations
+
+import errno
+import os
+import sqlite3
+import tempfile
+from contextlib import ExitStack, closing
+from typing import TYPE_CHECKING
+
+from dkronpy.storage.store.contract import StoreError, StoreFull, Unavailable
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+LOG_BYTES = 16 << 20
+"""The write-ahead log is cut back to this size after a burst."""
+LITTLE_ROOM = 16 << 20
+"""With less free space than this, the write-ahead log is kept from growing."""
+BUSY_SECONDS = 5.0
+"""How long to wait for another program's lock on the file."""
+
+_APPLICATION_ID = 0x646B726E  # "dkrn"
+_FORMAT = 1
+_MOVED = 1 << 30
+"""The format of an empty file that stands for a store in etcd. All releases take it for a newer one."""
+# Not WITHOUT ROWID: values of 1 kB and more would overflow the index's pages, which doubles the data written.
+_SCHEMA = f"""
+BEGIN IMMEDIATE;
+CREATE TABLE kv (key TEXT NOT NULL PRIMARY KEY, value BLOB NOT NULL, revision INTEGER NOT NULL);
+CREATE TABLE meta (revision INTEGER NOT NULL);
+INSERT INTO meta VALUES (0);
+PRAGMA application_id = {_APPLICATION_ID};
+PRAGMA user_version = {_FORMAT};
+COMMIT;
+"""
+
+_NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+_PROBE_BYTES = 1 << 16
+
+
+def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], int]:
+    """Return `connections` connections, each for one thread at a time, and the newest revision. A missing file is
+    created, readable only by its owner. Raises Unavailable or StoreFull."""
+    with ExitStack() as undo:
+        try:
+            _create(path)
+            opened = [undo.enter_context(closing(_connect(path))) for _ in range(connections)]
+            revision = _prepare(opened[0], path)
+            for suffix in ("", "-wal", "-shm"):
+                path.with_name(path.name + suffix).chmod(0o600)
+        except (sqlite3.Error, OSError) as error:
+            raise failure(error, path) from error
+        undo.pop_all()
+    return opened, revision
+
+
+def mark_as_moved(path: Path) -> None:
+    """Create a file that says that the store has moved to etcd. Raises OSError."""
+    with closing(sqlite3.connect(":memory:")) as db:
+        db.executescript(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {_MOVED};")
+        _create(path)
+        path.write_bytes(db.serialize())
+
+
+def has_moved(path: Path) -> bool:
+    """Whether `mark_as_moved` has made this file. Raises OSError."""
+    if not path.is_file() or path.stat().st_size > _PROBE_BYTES or path.with_name(f"{path.name}-wal").exists():
+        return False  # closing a file that this process has open in SQLite would release its locks
+    return path.read_bytes()[60:64] == _MOVED.to_bytes(4)
+
+
+def _create(path: Path) -> None:
+    try:
+        os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
+    except FileExistsError:
+        return
+
+
+def _connect(path: Path) -> sqlite3.Connection:
+    db = sqlite3.connect(path, timeout=BUSY_SECONDS, isolation_level=None, check_same_thread=False)
+    db.execute("PRAGMA synchronous = FULL")
+    db.execute(f"PRAGMA journal_size_limit = {LOG_BYTES}")
+    return db
+
+
+def _prepare(db: sqlite3.Connection, path: Path) -> int:
+    """Check that the file is dkronpy's and sound, create the tables if it is new, and return its newest revision."""
+    application, version, tables = (
+        db.execute(query).fetchone()[0]
+        for query in ("PRAGMA application_id", "PRAGMA user_version", "SELECT count(*) FROM sqlite_master")
+    )
+    new = application == 0 and tables == 0
+    if not new and application != _APPLICATION_ID:
+        raise Unavailable(f"{path} is a database of another program: move it away, or choose another data directory")
+    if version > _FORMAT:
+        raise Unavailable(f"{path} was written by a newer version of dkronpy: install that version or a later one")
+    if db.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
+        raise Unavailable(f"{path} is on a file system without shared memory: choose a data directory on a local disk")
+    if new:
+        db.executescript(_SCHEMA)
+    finding = db.execute("PRAGMA quick_check(1)").fetchone()[0]
+    if finding != "ok":
+        raise _damaged(path, finding)
+    return db.execute("SELECT revision FROM meta").fetchone()[0]
+
+
+def code(error: BaseException) -> int:
+    """Return SQLite's primary result code, or 0 for other errors."""
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF
+
+
+def failure(error: Exception, path: Path) -> StoreError:
+    """Return the StoreError for an error that prevented a write."""
+    if is_full(error, path):
+        return StoreFull(f"no space left for {path}: free some on its disk, or raise its quota")
+    match code(error):
+        case sqlite3.SQLITE_NOTADB:
+            return Unavailable(f"{path} is not a database: restore it from a backup, or move it away to start empty")
+        case sqlite3.SQLITE_CORRUPT:
+            return _damaged(path, str(error))
+        case _:
+            return Unavailable(f"{path} can't be used: {error}")
+
+
+def _damaged(path: Path, finding: str) -> Unavailable:
+    return Unavailable(f"{path} is damaged ({finding}): restore it from a backup")
+
+
+def is_full(error: Exception, path: Path) -> bool:
+    """Return whether the cause is a full disk or quota. SQLite does not always distinguish that from other write
+    errors."""
+    if code(error) not in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN):
+        return code(error) == sqlite3.SQLITE_FULL or getattr(error, "errno", 0) in _NO_ROOM
+    try:
+        with tempfile.TemporaryFile(dir=path.parent, buffering=0) as probe:
+            probe.write(bytes(_PROBE_BYTES))
+            os.fsync(probe.fileno())
+    except OSError as refused:
+        return refused.errno in _NO_ROOM
+    return False
+
+
+def has_little_room(path: Path) -> bool:
+    """Return whether the disk is nearly full. Raises OSError also if the file was removed: SQLite would keep writing to
+    a file that can no longer be opened. Takes a microsecond."""
+    disk = os.statvfs(path)
+    return disk.f_bavail * disk.f_frsize < LITTLE_ROOM

@@ -1,0 +1,357 @@
+"""The embedded store: one SQLite file, used by one process.
+
+A single writer thread commits everything that waits as one transaction, so concurrent commits share one sync of the
+disk. Each of its statements covers the whole batch, because every call into SQLite releases the interpreter lock and
+may have to wait for it again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import queue
+import sqlite3
+import sys
+import threading
+import time
+from contextlib import closing, contextmanager
+from copy import copy
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, TypeVar
+
+from dkronpy.storage.store.contract import (
+    Conflict,
+    Entry,
+    Event,
+    OutcomeUnknown,
+    Page,
+    Put,
+    Store,
+    StoreError,
+    Unavailable,
+    check_size,
+)
+from dkronpy.storage.store.embedded.file import code, failure, has_little_room, is_full, open_file
+from dkronpy.storage.store.watches import ChangeFeed
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from dkronpy.storage.store.contract import Guard, Operation, StoreOptions
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+MAX_BATCH = 256
+"""Once a transaction has this many commits, the others wait for the next one."""
+TURNS, GATHERING = 8, 0.004
+"""A commit waits for others for so many iterations of the event loop, or until so many seconds have passed."""
+
+_ROWS = 128  # rows per statement: SQLite binds at most 32,766 values, and long prepared statements use memory
+_SLICE = 100  # rows read at a time: takes well below 1 ms
+_LIST = """\
+SELECT NULL, NULL, revision FROM meta
+UNION ALL SELECT * FROM (SELECT key, value, revision FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?)
+"""
+
+
+class SqliteStore(Store):
+    """Keeps the store in the file `path`, and creates it if it is missing. The folder must exist, and no other process
+    may have the file open."""
+
+    max_parts = 256
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._opened: _OpenFile | None = None
+
+    async def open(self) -> None:
+        """Raises Unavailable (the file can't be written, is damaged or belongs to another program) or StoreFull."""
+        self._opened = await asyncio.to_thread(_start, self._path, asyncio.get_running_loop())
+
+    async def close(self) -> None:
+        parts, self._opened = self._opened, None
+        if parts is None:
+            return
+        try:
+            async with parts.listing:
+                parts.lister.close()
+            parts.getter.close()
+            parts.writer.finish()
+            await asyncio.to_thread(parts.writer.join)
+        finally:
+            parts.feed.close()
+
+    async def get(self, key: str) -> Entry | None:
+        """Reads in the event loop's thread: that takes microseconds, and neither commits nor checkpoints block
+        readers."""
+        getter = self._require_open().getter
+        with self._reading():
+            row = getter.execute("SELECT value, revision FROM kv WHERE key = ?", (key,)).fetchone()
+        return None if row is None else Entry(key, *row)
+
+    async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
+        """Also reads in the event loop's thread, in slices between which other tasks run. Another thread would compete
+        with a busy loop for the interpreter lock on every row."""
+        parts = self._require_open()
+        async with parts.listing:
+            with self._reading():
+                return await _page(parts.lister, prefix, after, limit)
+
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+        return self._require_open().feed.watch(prefix, revision)
+
+    async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+        """Finishes even if the calling task is cancelled. Raises ValueError for a key that has no UTF-8 form (a lone
+        surrogate)."""
+        check_size(guards, operations, self.max_parts)
+        return await self._require_open().writer.submit(guards, operations)
+
+    def _require_open(self) -> _OpenFile:
+        if self._opened is None:
+            raise Unavailable(f"the store {self._path} is not open")
+        return self._opened
+
+    @contextmanager
+    def _reading(self) -> Generator[None]:
+        try:
+            yield
+        except sqlite3.Error as error:
+            raise failure(error, self._path) from error
+
+
+def create(options: StoreOptions) -> Store:
+    return SqliteStore(options.file)
+
+
+@dataclass(frozen=True, slots=True)
+class _OpenFile:
+    """The parts of an open store. The writer's connection closes last, because the last one makes a checkpoint."""
+
+    feed: ChangeFeed
+    writer: _WriterThread
+    getter: sqlite3.Connection
+    lister: sqlite3.Connection
+    listing: asyncio.Lock
+    """Held while `lister` is in a transaction."""
+
+
+def _start(path: Path, loop: asyncio.AbstractEventLoop) -> _OpenFile:
+    (db, getter, lister), revision = open_file(path, 3)
+    feed = ChangeFeed(revision)
+    writer = _WriterThread(path, db, revision, loop, feed)
+    writer.start()
+    return _OpenFile(feed, writer, getter, lister, asyncio.Lock())
+
+
+class _Commit:
+    """A commit that waits to be written, and its outcome."""
+
+    __slots__ = ("future", "guards", "operations", "outcome")
+
+    def __init__(self, guards: Sequence[Guard], operations: Sequence[Operation], future: asyncio.Future[int]) -> None:
+        self.guards = guards
+        self.operations = operations
+        self.future = future
+        self.outcome: int | StoreError = 0
+
+
+class _WriterThread(threading.Thread):
+    """Writes all commits. It is a daemon thread, so a process that ends without closing the store does not hang."""
+
+    def __init__(
+        self, path: Path, db: sqlite3.Connection, revision: int, loop: asyncio.AbstractEventLoop, feed: ChangeFeed
+    ) -> None:
+        super().__init__(name="store-writer", daemon=True)
+        self._path = path
+        self._db = db
+        self._revision = revision
+        self._loop = loop
+        self._feed = feed
+        self._accepted: list[_Commit] = []
+        self._waiting: queue.SimpleQueue[list[_Commit] | None] = queue.SimpleQueue()
+        self._committing = False
+
+    def submit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> asyncio.Future[int]:
+        """Accept a commit. The future returns its revision or raises its StoreError."""
+        future: asyncio.Future[int] = self._loop.create_future()
+        if not self._accepted:
+            self._loop.call_soon(self._gather, TURNS, time.monotonic() + GATHERING)
+        self._accepted.append(_Commit(guards, operations, future))
+        return future
+
+    def _gather(self, turns: int, until: float) -> None:
+        """Let the requests that have arrived get as far as their commits. Otherwise the thread would start with the
+        first one alone. An idle loop takes microseconds for that."""
+        if turns and time.monotonic() < until:
+            self._loop.call_soon(self._gather, turns - 1, until)
+        else:
+            self._hand_over()
+
+    def _hand_over(self) -> None:
+        if self._accepted:
+            self._waiting.put([*self._accepted])
+            self._accepted.clear()
+
+    def finish(self) -> None:
+        """Let the thread end after the accepted commits."""
+        self._hand_over()
+        self._waiting.put(None)
+
+    def run(self) -> None:
+        accepted = self._waiting.get()
+        while accepted is not None:
+            batch = accepted
+            while len(batch) < MAX_BATCH and not self._waiting.empty():
+                accepted = self._waiting.get()
+                if accepted is None:
+                    break
+                batch += accepted
+            published = self._write(batch)
+            self._loop.call_soon_threadsafe(self._deliver, batch, published)
+            if accepted is not None:
+                accepted = self._waiting.get()
+        self._db.close()
+
+    def _deliver(self, batch: Sequence[_Commit], published: Sequence[tuple[Event, ...]]) -> None:
+        """Runs in the event loop. Publishes the events first: a caller that has waited for its commit must find them
+        published."""
+        self._feed.publish(published)
+        for commit in batch:
+            if commit.future.done():  # the caller was cancelled
+                continue
+            if isinstance(commit.outcome, StoreError):
+                commit.future.set_exception(commit.outcome)
+            else:
+                commit.future.set_result(commit.outcome)
+
+    def _write(self, batch: Sequence[_Commit], *, again: bool = True) -> Sequence[tuple[Event, ...]]:
+        """Write the batch, set each commit's outcome, and return the events of each commit that changed something."""
+        self._committing = False
+        try:
+            little_room = has_little_room(self._path)
+            published = self._apply(batch)
+        except Exception as error:  # any error must reach the waiting callers
+            if not isinstance(error, sqlite3.Error | OSError):
+                log.exception("the store %s can't be written", self._path)
+            # A full disk rejects a page before the last one, so the transaction is never complete.
+            unknown = self._committing and code(error) != sqlite3.SQLITE_FULL
+            settled = self._settle(error)
+            if settled and again and is_full(error, self._path):
+                return self._write(batch, again=False)
+            if unknown and not settled:
+                outcome = OutcomeUnknown(f"whether {self._path} was written is unknown: {error}")
+            else:
+                outcome = failure(error, self._path)
+            for commit in batch:
+                commit.outcome = copy(outcome)  # each waiting task needs its own copy
+                commit.outcome.__cause__ = error
+            return ()
+        if little_room:
+            self._checkpoint("PASSIVE")  # while the database still has room for what is in the log
+        return published
+
+    def _settle(self, error: Exception) -> bool:
+        """Roll back and move the whole write-ahead log into the database. Return whether that worked.
+
+        If the last step of a transaction failed, the log may still contain all of it, and a crash would bring it back.
+        Emptying the log rules that out. On a full disk, the log can't hold a complete transaction. It is then only
+        restarted, which keeps its blocks for later commits.
+        """
+        try:
+            if self._db.in_transaction:
+                self._db.execute("ROLLBACK")
+        except sqlite3.Error as rejected:
+            log.warning("the store %s can't be rolled back: %s", self._path, rejected)
+            return False
+        return self._checkpoint("RESTART" if code(error) == sqlite3.SQLITE_FULL else "TRUNCATE")
+
+    def _checkpoint(self, mode: str) -> bool:
+        try:
+            busy = self._db.execute(f"PRAGMA wal_checkpoint({mode})").fetchone()[0]
+        except sqlite3.Error as rejected:
+            log.debug("the store %s can't be checkpointed: %s", self._path, rejected)
+            return False
+        return busy == 0
+
+    def _apply(self, batch: Sequence[_Commit]) -> Sequence[tuple[Event, ...]]:
+        """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
+        left, and write each key's final value."""
+        self._db.execute("BEGIN IMMEDIATE")
+        revisions = self._revisions(
+            {part.key for commit in batch for part in (*commit.guards, *commit.operations) if not isinstance(part, Put)}
+        )
+        newest = self._revision
+        final: dict[str, Event] = {}
+        published: list[tuple[Event, ...]] = []
+        for commit in batch:
+            broken = next((guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision), None)
+            if broken is not None:
+                commit.outcome = Conflict(broken)
+                continue
+            changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
+            if changes:
+                newest += 1
+                events = tuple(Event(op.key, op.value if isinstance(op, Put) else None, newest) for op in changes)
+                for event in events:
+                    final[event.key] = event
+                    revisions[event.key] = 0 if event.value is None else newest
+                published.append(events)
+            commit.outcome = newest
+        if final:
+            self._store(final.values(), newest)
+        self._committing = True
+        self._db.execute("COMMIT")
+        self._revision = newest
+        return published
+
+    def _revisions(self, keys: Iterable[str]) -> dict[str, int]:
+        revisions: dict[str, int] = {}
+        for chunk in _chunks([*keys]):
+            marks = ",".join("?" * len(chunk))
+            revisions.update(self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({marks})", chunk).fetchall())
+        return revisions
+
+    def _store(self, events: Collection[Event], newest: int) -> None:
+        for chunk in _chunks([event for event in events if event.value is not None]):
+            rows = ",".join(["(?,?,?)"] * len(chunk))
+            self._db.execute(
+                f"INSERT INTO kv VALUES {rows} "
+                "ON CONFLICT (key) DO UPDATE SET value = excluded.value, revision = excluded.revision",
+                [field for event in chunk for field in (event.key, event.value, event.revision)],
+            )
+        for chunk in _chunks([event.key for event in events if event.value is None]):
+            self._db.execute(f"DELETE FROM kv WHERE key IN ({','.join('?' * len(chunk))})", chunk)
+        self._db.execute("UPDATE meta SET revision = ?", (newest,))
+
+
+def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    return (items[start : start + _ROWS] for start in range(0, len(items), _ROWS))
+
+
+async def _page(db: sqlite3.Connection, prefix: str, after: str, limit: int) -> Page:
+    first = max(prefix, after + "\0")  # the string right after `after`
+    # One statement sees one state of the file. It is also fast for empty pages, which every new job asks for.
+    with closing(db.execute(_LIST, (first, _end(prefix), limit + 1))) as cursor:
+        revision: int = cursor.fetchone()[2]
+        rows: list[tuple[str, bytes, int]] = []
+        while found := cursor.fetchmany(_SLICE):
+            rows += found
+            if len(found) == _SLICE:
+                await asyncio.sleep(0)
+    return Page(tuple(Entry(*row) for row in rows[:limit]), revision, len(rows) > limit)
+
+
+def _end(prefix: str) -> str | bytes:
+    """Return the end of the keys with this prefix: the prefix with its last character increased, or the last one that
+    can be.
+
+    Python orders strings by code point and SQLite by their UTF-8 bytes, which is the same order.
+    """
+    kept = prefix.rstrip(chr(sys.maxunicode))
+    if not kept:
+        return b""  # SQLite orders every blob after every text
+    following = ord(kept[-1]) + 1
+    return kept[:-1] + chr(0xE000 if following == 0xD800 else following)  # surrogates are not characters

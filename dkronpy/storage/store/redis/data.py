@@ -1,0 +1,170 @@
+"""The store's data in Redis, and the scripts that read and write it.
+
+Everything is in five Redis keys that share a hash slot:
+
+- `{dkronpy}:entries`, a hash: for each key its revision in decimal, `=`, and its value;
+- `{dkronpy}:order`, a sorted set of these keys, all with score 0, so that Redis sorts them by their bytes;
+- `{dkronpy}:state`, a hash: the newest `revision`, and the `bytes` logged since the last mark;
+- `{dkronpy}:changes`, a stream with one entry for each commit; its id is the revision. The entry's only field is named
+  after the previous revision, which shows readers whether they missed something. Its value holds the changed keys and
+  values;
+- `{dkronpy}:marks`, a list for trimming the stream: the revisions at which it had grown by another `MARK_BYTES`.
+
+Revisions are microseconds since 1970 by Redis' clock, or the last revision plus one if the clock lags behind. They do
+not repeat even if Redis loses its last commits or all of them, so no guard holds for a lost revision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+
+from dkronpy.storage.store.contract import Entry, Event, Put
+
+if TYPE_CHECKING:
+    from dkronpy.storage.store.contract import Guard, Operation
+
+ENTRIES: Final = "{dkronpy}:entries"
+ORDER: Final = "{dkronpy}:order"
+STATE: Final = "{dkronpy}:state"
+CHANGES: Final = "{dkronpy}:changes"
+MARKS: Final = "{dkronpy}:marks"
+
+MARK_BYTES = 1 << 20
+"""The estimated bytes by which the stream grows between two marks."""
+MARKS_KEPT = 16
+"""The number of marks that the stream reaches back."""
+
+Command: TypeAlias = Sequence[str | bytes | int]
+"""A Redis command with its arguments."""
+
+COMMIT: Final = """
+-- ARGV: bytes between marks, marks kept, number of guards; key and revision of each guard; key and value of each
+-- operation. '=' precedes the value of a put; a deletion has an empty value.
+-- Returns the revision, or -n if guard n does not hold.
+local entries, order, state, changes, marks = unpack(KEYS)
+local first = 4 + 2 * ARGV[3]
+for at = 4, first - 1, 2 do
+  local held = redis.call('HGET', entries, ARGV[at])
+  if (held and string.match(held, '^%d+') or '0') ~= ARGV[at + 1] then return -(at - 2) / 2 end
+end
+local before, bytes = unpack(redis.call('HMGET', state, 'revision', 'bytes'))
+before, bytes = before or '0', bytes or 0
+local time = redis.call('TIME')
+local revision = math.max(before + 1, time[1] * 1000000 + time[2])
+local id = string.format('%.0f', revision)
+local put, kept, gone, log = {}, {}, {}, {}
+for at = first, #ARGV, 2 do
+  local key, value = ARGV[at], ARGV[at + 1]
+  local changed = true
+  if value ~= '' then
+    put[#put + 1], put[#put + 2] = key, id .. value
+    kept[#kept + 1], kept[#kept + 2] = 0, key
+  elseif redis.call('HEXISTS', entries, key) == 1 then
+    gone[#gone + 1] = key
+  else
+    changed = false
+  end
+  if changed then
+    log[#log + 1] = struct.pack('>I4', #key) .. key .. struct.pack('>I4', #value)
+    log[#log + 1] = value
+  end
+end
+if #log == 0 then return tonumber(before) end
+log = table.concat(log)
+redis.call('XADD', changes, id, before, log)  -- first, because existing data can make it fail
+if #put > 0 then
+  redis.call('HSET', entries, unpack(put))
+  redis.call('ZADD', order, unpack(kept))
+end
+if #gone > 0 then
+  redis.call('HDEL', entries, unpack(gone))
+  redis.call('ZREM', order, unpack(gone))
+end
+bytes = bytes + #log + 100
+if bytes >= tonumber(ARGV[1]) then
+  bytes = 0
+  if redis.call('RPUSH', marks, id) > tonumber(ARGV[2]) then
+    redis.call('XTRIM', changes, 'MINID', redis.call('LPOP', marks))
+  end
+end
+redis.call('HSET', state, 'revision', id, 'bytes', bytes)
+return revision
+"""
+
+PAGE: Final = """
+-- ARGV: the range for ZRANGEBYLEX, the number of keys. Returns the revision, whether more keys follow, and the keys
+-- and values, each after its length.
+local entries, order, state = unpack(KEYS)
+local keys = redis.call('ZRANGEBYLEX', order, ARGV[1], ARGV[2], 'LIMIT', 0, ARGV[3] + 1)
+local more = #keys > tonumber(ARGV[3])
+if more then keys[#keys] = nil end
+local packed = {}
+for first = 1, #keys, 1000 do
+  local last = math.min(first + 999, #keys)
+  for n, value in ipairs(redis.call('HMGET', entries, unpack(keys, first, last))) do
+    local key = keys[first + n - 1]
+    packed[#packed + 1] = struct.pack('>I4', #key) .. key .. struct.pack('>I4', #value)
+    packed[#packed + 1] = value
+  end
+end
+return {redis.call('HGET', state, 'revision') or '0', more and 1 or 0, table.concat(packed)}
+"""
+
+
+def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -> Command:
+    """Return the keys and arguments of `COMMIT`. Raises ValueError for a key that has no UTF-8 form (a lone
+    surrogate)."""
+    command: list[str | bytes | int] = [5, ENTRIES, ORDER, STATE, CHANGES, MARKS, MARK_BYTES, MARKS_KEPT, len(guards)]
+    for guard in guards:
+        command += (guard.key.encode(), guard.revision)
+    for operation in operations:
+        command += (operation.key.encode(), b"=" + operation.value if isinstance(operation, Put) else b"")
+    return command
+
+
+def page_arguments(prefix: str, after: str, limit: int) -> Command:
+    """Return the keys and arguments of `PAGE`. The byte 255 ends the range, because UTF-8 never uses it."""
+    start, behind = prefix.encode(), after.encode()
+    first = b"(" + behind if behind >= start else b"[" + start
+    return [3, ENTRIES, ORDER, STATE, first, b"(" + start + b"\xff", limit]
+
+
+class Logged(NamedTuple):
+    """A commit from the stream: the revision before it, and its events."""
+
+    before: int
+    events: tuple[Event, ...]
+
+
+def logged(entry: tuple[bytes, tuple[bytes, bytes]]) -> Logged:
+    """Decode an entry of the stream."""
+    name, (before, packed) = entry
+    revision = int(name.partition(b"-")[0])
+    parts = _unpacked(packed)
+    pairs = zip(parts[::2], parts[1::2], strict=True)
+    return Logged(
+        int(before), tuple(Event(key.decode(), value[1:] if value else None, revision) for key, value in pairs)
+    )
+
+
+def page_entries(packed: bytes) -> tuple[Entry, ...]:
+    """Decode the entries of a page."""
+    parts = _unpacked(packed)
+    return tuple(entry(key.decode(), held) for key, held in zip(parts[::2], parts[1::2], strict=True))
+
+
+def entry(key: str, held: bytes) -> Entry:
+    """Decode a key's value in the hash."""
+    end = held.index(b"=")
+    return Entry(key, held[end + 1 :], int(held[:end]))
+
+
+def _unpacked(packed: bytes) -> list[bytes]:
+    parts: list[bytes] = []
+    start = 0
+    while start < len(packed):
+        end = start + 4 + int.from_bytes(packed[start : start + 4])
+        parts.append(packed[start + 4 : end])
+        start = end
+    return parts

@@ -1,0 +1,331 @@
+"""A session with ZooKeeper: kazoo's client, with asyncio futures for its answers.
+
+kazoo keeps the session alive in its own threads, and switches to another machine when a connection is lost. This module
+adds two things. It cuts connections that do not answer. And it reads many nodes with one request, which ZooKeeper
+supports since 3.6, because kazoo spends 0.2 ms on each request.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import ssl
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from kazoo import exceptions
+from kazoo.client import KazooClient
+from kazoo.handlers.threading import SequentialThreadingHandler
+from kazoo.protocol import serialization as zk
+from kazoo.protocol.states import KazooState
+from kazoo.retry import KazooRetry
+
+from dkronpy.storage.store.contract import StoreFull, Unavailable
+from dkronpy.storage.store.zookeeper.tree import ROOT
+from dkronpy.util.net.hosts import join_host_port, split_host_port
+
+if TYPE_CHECKING:
+    from kazoo.protocol.states import WatchedEvent
+
+log = logging.getLogger(__name__)
+_kazoo_log = log.getChild("kazoo")
+_kazoo_log.setLevel(logging.ERROR)  # it warns about each failed connection
+
+PORT: Final = 2181
+_RETRY_FIRST, _RETRY_MAX = 0.05, 0.5
+"""Seconds between tries to connect."""
+_CHUNK: Final = 100
+"""The number of nodes that one request reads."""
+_LOST: Final = (
+    exceptions.ConnectionLoss,
+    exceptions.SessionExpiredError,
+    exceptions.SessionMovedError,
+    exceptions.OperationTimeoutError,
+    exceptions.RequestTimeoutError,
+    exceptions.ThrottledOpError,
+)
+
+
+class Lost(Unavailable):
+    """ZooKeeper did not answer a request. It may or may not have carried it out."""
+
+
+class Session:
+    """A session with the ensemble at `addresses`, each `host:port`.
+
+    A request waits up to `seconds` for a connection and just as long for an answer.
+    """
+
+    def __init__(
+        self, addresses: Sequence[str], *, tls: ssl.SSLContext | None, login: str | None, seconds: float
+    ) -> None:
+        """`login` is `user:password`."""
+        self._addresses = addresses
+        self._tls = tls
+        self._seconds = seconds
+        self._loop = asyncio.get_running_loop()
+        self._up = asyncio.Event()
+        self.answered = 0.0
+        """When (on the loop's clock) the newest answer arrived."""
+        self._network = _Network(tls, seconds, self._on_connection)
+        self._client = KazooClient(
+            hosts=",".join(addresses),
+            timeout=2 * seconds,  # kazoo detects a dead idle connection within 2/3 of this
+            handler=self._network,
+            auth_data=[] if login is None else [("digest", login)],
+            connection_retry=KazooRetry(max_tries=-1, delay=_RETRY_FIRST, max_delay=_RETRY_MAX),
+            logger=_kazoo_log,
+        )
+        self._client.add_listener(self._changed)
+
+    async def open(self) -> None:
+        """Raises Unavailable."""
+        self._client.start_async()
+        try:
+            await self.connected()
+        except BaseException:
+            await self.close()
+            raise
+
+    async def close(self) -> None:
+        """End the session. Requests under way fail with Lost."""
+        stopping = asyncio.create_task(asyncio.to_thread(self._client.stop))
+        await asyncio.wait([stopping], timeout=self._seconds / 2)
+        self._network.cut(self._network.number)  # in case the machine does not even answer the end of the session
+        await stopping
+        self._client.close()
+
+    async def ask(self, *requests: zk.Request) -> list[Any]:
+        """Send requests together, and again over a new connection if the first one is lost. Return their answers.
+        ZooKeeper carries them out in this order. Raises Unavailable."""
+        try:
+            return await self._ask_once(*requests)
+        except Lost:
+            return await self._ask_once(*requests)
+
+    async def read(self, paths: Sequence[str]) -> list[bytes | None]:
+        """Return the data of these nodes, None for missing ones. Each node is read separately."""
+        chunks = [paths[start : start + _CHUNK] for start in range(0, len(paths), _CHUNK)]
+        answers = await self.ask(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
+        values = [data for answer in answers for data in answer]
+        for data in values:
+            if isinstance(data, exceptions.KazooException):
+                raise _translated(data)
+        return values
+
+    async def children(self, *paths: str) -> list[list[str]]:
+        """Return the names of these nodes' children."""
+        return await self.ask(*(zk.GetChildren(path, None) for path in paths))
+
+    async def commit(self, operations: Sequence[Any]) -> tuple[int, exceptions.ZookeeperError] | None:
+        """Carry out all operations or none. If one fails, return its number and its error. Raises Unavailable if
+        nothing was written, Lost if that is unknown, and StoreFull."""
+        [results] = await self._ask_once(zk.Transaction(operations))
+        for number, result in enumerate(results):
+            if isinstance(result, exceptions.QuotaExceededError):
+                raise StoreFull(
+                    f"ZooKeeper's quota for {ROOT} is used up: raise it in zkCli.sh with 'setquota -B BYTES {ROOT}' or "
+                    f"'setquota -N NODES {ROOT}'. Even deleting jobs needs room"
+                )
+            if isinstance(result, exceptions.NoAuthError):
+                raise _translated(result)
+            if isinstance(result, exceptions.ZookeeperError) and not isinstance(
+                result, (exceptions.RolledBackError, exceptions.RuntimeInconsistency)
+            ):
+                return number, result
+        return None
+
+    def watcher(self, notify: Callable[[], None]) -> Callable[[WatchedEvent], None]:
+        """Return the watcher for a request that sets a watch. ZooKeeper calls it once, on a change or when the
+        connection is lost, and it then calls `notify`."""
+
+        def watcher(_: WatchedEvent) -> None:
+            self._call_soon(notify)
+
+        return watcher
+
+    def trouble(self) -> str:
+        """Return why each machine can't be used."""
+        if self._up.is_set():
+            return "it is too slow"
+        reasons = self._network.reasons
+        return "; ".join(f"{each}: {reasons.get(each, 'no such host, or not tried yet')}" for each in self._addresses)
+
+    async def trouble_at(self, address: str) -> str:
+        """Return why a member does not serve clients, or nothing. `srvr` is the command that is allowed by default."""
+        try:
+            async with asyncio.timeout(self._seconds):
+                reader, writer = await asyncio.open_connection(*split_host_port(address), ssl=self._tls)
+                try:
+                    writer.write(b"srvr")
+                    status = await reader.read(200)
+                finally:
+                    writer.transport.abort()
+        except OSError as error:
+            return str(error) or f"no answer within {self._seconds:g} s"
+        return "it is not part of a majority" if b"not currently serving" in status else ""
+
+    async def connected(self) -> None:
+        """Wait for a connection. Raises Unavailable."""
+        if self._up.is_set():
+            return
+        try:
+            async with asyncio.timeout(self._seconds):
+                await self._up.wait()
+        except TimeoutError:
+            raise Unavailable(f"ZooKeeper can't be reached: {self.trouble()}") from None
+
+    async def _ask_once(self, *requests: zk.Request) -> list[Any]:
+        await self.connected()
+        answers = await asyncio.gather(*map(self._send, requests))
+        self.answered = self._loop.time()
+        return answers
+
+    def _send(self, request: zk.Request) -> asyncio.Future[Any]:
+        answer = _Answer(self._loop)
+        overdue = self._loop.call_later(self._seconds, self._overdue, answer, self._network.number)
+        answer.future.add_done_callback(lambda _: overdue.cancel())
+        # kazoo's own methods, such as get_async, do the same but pass answers through one more thread.
+        self._client._call(request, answer)
+        return answer.future
+
+    def _overdue(self, answer: _Answer, number: int) -> None:
+        answer.future.set_exception(Lost(f"ZooKeeper did not answer within {self._seconds:g} s"))
+        self._network.cut(number)
+
+    def _on_connection(self, number: int) -> None:
+        """Give up a connection that gets no session soon. kazoo's thread calls this. A ZooKeeper that is starting may
+        keep a connection open and never answer on it, and kazoo would wait for twice the time limit of a request."""
+        self._call_soon(lambda: self._loop.call_later(self._seconds / 2, self._unanswered, number))
+
+    def _unanswered(self, number: int) -> None:
+        if not self._up.is_set():
+            self._network.cut(number)
+
+    def _changed(self, state: KazooState) -> None:
+        """kazoo's thread calls this."""
+        if state == KazooState.CONNECTED:
+            log.info("connected to ZooKeeper at %s", self._network.machine)
+            self._network.reasons.clear()
+            self._call_soon(self._up.set)
+        else:
+            if state == KazooState.SUSPENDED:
+                log.warning("lost the connection to ZooKeeper at %s", self._network.machine)
+            self._call_soon(self._up.clear)
+
+    def _call_soon(self, do: Callable[[], object]) -> None:
+        with suppress(RuntimeError):  # the loop is closed, so no task is waiting
+            self._loop.call_soon_threadsafe(do)
+
+
+class _Answer:
+    """A future that kazoo's thread sets."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.future: asyncio.Future[Any] = loop.create_future()
+        self._loop = loop
+
+    def set(self, value: object = None) -> None:
+        self._finish(lambda: self.future.set_result(value))
+
+    def set_exception(self, exception: Exception) -> None:
+        self._finish(lambda: self.future.set_exception(_translated(exception)))
+
+    def _finish(self, finish: Callable[[], None]) -> None:
+        def once() -> None:
+            if not self.future.done():
+                finish()
+
+        with suppress(RuntimeError):  # the loop is closed, so no task is waiting
+            self._loop.call_soon_threadsafe(once)
+
+
+class _Network(SequentialThreadingHandler):
+    """Makes kazoo's connections, remembers why one fails, and can cut them."""
+
+    def __init__(self, tls: ssl.SSLContext | None, seconds: float, on_connection: Callable[[int], None]) -> None:
+        """Calls `on_connection` with the number of each new connection."""
+        super().__init__()
+        self._on_connection = on_connection
+        self._tls = tls
+        self._seconds = seconds
+        self._socket: socket.socket | None = None
+        self.number = 0
+        """The number of the current connection."""
+        self.machine = ""
+        """The `host:port` of the current connection."""
+        self.reasons: dict[str, str] = {}
+        """Why there is no connection, by `host:port`."""
+
+    def create_connection(self, *, address: tuple[str, int], hostname: str, **_: object) -> socket.socket:
+        """kazoo's thread calls this. `address` is the resolved address of `hostname`."""
+        name = join_host_port(hostname, address[1])
+        try:
+            connected = socket.create_connection(address, self._seconds)
+            if self._tls is not None:
+                connected = self._tls.wrap_socket(connected, server_hostname=hostname)
+        except OSError as error:
+            self.reasons[name] = error.strerror or str(error)
+            raise
+        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.reasons[name] = "it does not answer as ZooKeeper does"
+        self._socket, self.machine = connected, name
+        self.number += 1
+        self._on_connection(self.number)
+        return connected
+
+    def cut(self, number: int) -> None:
+        """Cut a connection if it is still the current one."""
+        if self._socket is not None and number == self.number:
+            with suppress(OSError):  # it is already closed
+                self._socket.shutdown(socket.SHUT_RDWR)
+
+
+class _MultiRead:
+    """Reads several nodes in one request; see MultiOperationRecord and MultiResponse in ZooKeeper."""
+
+    type: int = 22
+
+    def __init__(self, operations: Sequence[zk.GetData]) -> None:
+        self._operations = operations
+
+    def serialize(self) -> bytearray:
+        packed = bytearray()
+        for operation in self._operations:
+            packed += zk.MultiHeader(operation.type, False, -1).serialize() + operation.serialize()
+        return packed + zk.multiheader_struct.pack(-1, True, -1)
+
+    @staticmethod
+    def deserialize(buffer: bytes, offset: int) -> list[bytes | exceptions.KazooException | None]:
+        """Return errors instead of raising them: kazoo would log them as its own faults."""
+        results: list[bytes | exceptions.KazooException | None] = []
+        while True:
+            header, offset = zk.MultiHeader.deserialize(buffer, offset)
+            if header.done:
+                return results
+            if header.type == -1:
+                [code] = zk.int_struct.unpack_from(buffer, offset)
+                offset += zk.int_struct.size
+                results.append(None if code == exceptions.NoNodeError.code else exceptions.EXCEPTIONS[code]())
+            else:
+                data, offset = zk.read_buffer(buffer, offset)
+                offset += zk.stat_struct.size
+                results.append(data or b"")
+
+
+def _translated(error: Exception) -> Exception:
+    """Return the error to raise for one of kazoo's."""
+    if isinstance(error, _LOST):
+        return Lost(f"the connection to ZooKeeper was lost: {type(error).__name__}")
+    if isinstance(error, exceptions.NoAuthError):
+        return Unavailable(
+            "ZooKeeper denies access to /dkronpy: give the backend-username and password that created it, or let an "
+            "administrator reset its access control lists"
+        )
+    if isinstance(error, exceptions.UnimplementedError):
+        return Unavailable("this ZooKeeper is too old: 3.6 or later is needed")
+    if isinstance(error, exceptions.KazooException):
+        return Unavailable(f"ZooKeeper answered with an error: {type(error).__name__} {error}")
+    return error

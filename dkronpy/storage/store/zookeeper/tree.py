@@ -1,0 +1,296 @@
+"""The store's layout in ZooKeeper, each server's image of it, and the transactions that change it. No I/O.
+
+    /dkronpy/keys/SHARD/=KEY   a key, percent-encoded, in one of 64 folders by its checksum: its revision, a line break,
+                               its value
+    /dkronpy/log/FIRST         a batch of commits with the revisions FIRST, FIRST + 1, ...: what they changed
+    /dkronpy/turn              changed by a server that asks for a turn, see fairness.py
+
+ZooKeeper can compare the versions of nodes. But these start again when a node is deleted and recreated, and ZooKeeper
+can't check that a node is absent. So it does not check guards at all. Instead, the log is a chain: the batch after the
+one at FIRST with n commits is the one at FIRST + n. A transaction that adds a batch
+
+1. checks that the previous batch's node exists, 2. creates its own node, which fails if that exists, 3. writes the
+keys, and 4. deletes the oldest batches if there are too many, but never the newest.
+
+However many old batches are deleted, only the newest one exists without a successor. So the transaction succeeds only
+if its batch follows the newest one. Then the keys are in the state that the log up to there describes, and that is the
+state with which the guards were compared.
+
+A revision is never used twice: batch numbers only grow, and a deleted batch can't return because its predecessor, which
+is older, is gone too. This also covers a transaction that was sent but not answered. If it is sent again, at most one
+of the two can succeed, and the batch in their place shows which.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from collections import deque
+from enum import Enum
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
+from urllib.parse import quote, unquote
+from zlib import crc32
+
+import msgspec
+from kazoo.protocol import serialization as zk
+
+from dkronpy.storage.store.contract import Event, Put
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from kazoo.security import ACL
+
+    from dkronpy.storage.store.contract import Guard, Operation
+
+ROOT: Final = "/dkronpy"
+KEYS: Final = f"{ROOT}/keys"
+LOG: Final = f"{ROOT}/log"
+TURN: Final = f"{ROOT}/turn"
+SHARDS: Final = tuple(f"{KEYS}/{number:02x}" for number in range(64))
+"""With 64 folders and a million keys, listing a folder stays below 1 MB, ZooKeeper's limit for a packet."""
+
+LOG_NODES: Final = 2_000
+LOG_BYTES: Final = 4 << 20
+"""The size of the log. Watches that resume read it."""
+MAX_REQUEST: Final = 1_000_000
+"""The largest transaction in bytes (jute.maxbuffer is 1,048,575)."""
+_MAX_BATCH: Final = 500_000
+"""A transaction that has reached this many bytes accepts no more commits."""
+_MAX_TRIMMED: Final = 20
+"""The most batches that one transaction deletes: more than it adds, but few."""
+_OVERHEAD: Final = 150
+"""The most bytes that a change adds to a transaction, besides twice its value, its key and its path."""
+_ANY: Final = -1
+"""Matches every version of a node."""
+_UNKNOWN: Final = -1
+"""Placeholder for a revision that has not been read yet."""
+
+CONFIRMATION: Final = zk.Transaction([zk.CheckVersion(LOG, _ANY)])
+"""Changes nothing, but a majority has to accept it. So what a session reads afterwards includes everything that any
+server was answered before. ZooKeeper's `sync` does not ask the majority: a leader that has been replaced, but has not
+noticed yet, would answer it and then return old data."""
+
+Change = tuple[str, bytes | None]
+"""A key and its new value, or None if it is deleted."""
+
+
+class Batch(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A node of the log. `nonce` identifies the transaction that wrote it, `oldest` is the first batch kept after it.
+    `commits` holds the changes of each commit; neither is ever empty."""
+
+    nonce: bytes
+    oldest: int
+    commits: list[list[Change]]
+
+    def events(self, first: int) -> list[tuple[Event, ...]]:
+        """Return the events of each commit; the first commit has revision `first`."""
+        return [
+            tuple(Event(key, value, revision) for key, value in changes)
+            for revision, changes in enumerate(self.commits, first)
+        ]
+
+
+_encode: Final = msgspec.msgpack.Encoder().encode
+decode_batch: Final = msgspec.msgpack.Decoder(Batch).decode
+
+
+@lru_cache(1 << 12)
+def key_path(key: str) -> str:
+    """Return the path of a key's node. Its name is never empty, `.` or `..`."""
+    return f"{SHARDS[crc32(key.encode()) % len(SHARDS)]}/={quote(key, safe='')}"
+
+
+def key_named(name: str) -> str:
+    """Return the key of the node with this name."""
+    return unquote(name[1:])
+
+
+def log_path(first: int) -> str:
+    """Return the path of a batch's node."""
+    return f"{LOG}/{first:020d}"
+
+
+def read_node(data: bytes) -> tuple[int, bytes]:
+    """Return the revision and the value in a key's node."""
+    revision, _, value = data.partition(b"\n")
+    return int(revision), value
+
+
+def weight(operations: Iterable[Operation]) -> int:
+    """Return the most bytes that these operations can add to a transaction."""
+    return sum(
+        _OVERHEAD + len(op.key.encode()) + len(key_path(op.key)) + (2 * len(op.value) if isinstance(op, Put) else 0)
+        for op in operations
+    )
+
+
+def founding(acl: Sequence[ACL], *, root: bool) -> list[zk.Create]:
+    """Return the operations that create an empty store; with `root`, also its top node."""
+    first = _encode(Batch(b"", 1, [[]]))
+    nodes = [(path, b"") for path in (*([ROOT] if root else []), KEYS, *SHARDS, LOG, TURN)]
+    return [zk.Create(path, data, acl, 0) for path, data in [*nodes, (log_path(1), first)]]
+
+
+class Image:
+    """The keys as of the newest known batch: their names in order, and their revisions as far as they were read."""
+
+    def __init__(self) -> None:
+        self.position = 0
+        """The newest revision."""
+        self.tail = 0
+        """The batch that contains it."""
+        self._revisions: dict[str, int] = {}
+        self._names: list[str] = []
+        self._log: deque[tuple[int, int]] = deque()
+        self._bytes = 0
+
+    def fill(self, keys: Iterable[str]) -> None:
+        """Add the names of all keys, after applying the log. If the names were read later than the log, the image is
+        right once the batches up to then are applied."""
+        self._revisions = {key: self._revisions.get(key, _UNKNOWN) for key in keys}
+        self._names = sorted(self._revisions)
+
+    @property
+    def next(self) -> int:
+        """The name of the batch after the newest one."""
+        return self.position + 1
+
+    def apply(self, first: int, data: bytes) -> Batch:
+        """Apply the next batch."""
+        batch = decode_batch(data)
+        for revision, changes in enumerate(batch.commits, first):
+            for key, value in changes:
+                self._set(key, value, revision)
+        self.tail, self.position = first, first + len(batch.commits) - 1
+        self._log.append((first, len(data)))
+        self._bytes += len(data)
+        while self._log[0][0] < batch.oldest:
+            self._bytes -= self._log.popleft()[1]
+        return batch
+
+    def learn(self, key: str, revision: int) -> None:
+        """Note the revision that was read from a key's node. If it is newer than this image, the log will report it."""
+        if self._revisions.get(key) == _UNKNOWN and revision <= self.position:
+            self._revisions[key] = revision
+
+    def unread(self, guards: Iterable[Guard]) -> list[str]:
+        """Return the keys whose nodes must be read before these guards can be compared."""
+        return [guard.key for guard in guards if guard.revision and self._revisions.get(guard.key) == _UNKNOWN]
+
+    def broken(self, guards: Iterable[Guard]) -> str | None:
+        """Return the first key whose guard does not hold."""
+        return next((g.key for g in guards if self._revisions.get(g.key, 0) != g.revision), None)
+
+    def __contains__(self, key: str) -> bool:
+        return key in self._revisions
+
+    def page(self, prefix: str, after: str, limit: int) -> tuple[list[str], bool]:
+        """Return up to `limit` keys with `prefix` after the key `after`, and whether more follow."""
+        start = max(bisect_left(self._names, prefix), bisect_right(self._names, after))
+        listed = self._names[start : start + limit + 1]
+        keys = [key for key in listed[:limit] if key.startswith(prefix)]
+        return keys, len(listed) > limit and listed[limit].startswith(prefix)
+
+    def superfluous(self) -> list[int]:
+        """Return the batches that the next transaction should delete, oldest first."""
+        superfluous: list[int] = []
+        count, size = len(self._log), self._bytes
+        for first, length in self._log:
+            if (count < LOG_NODES and size < LOG_BYTES) or len(superfluous) == _MAX_TRIMMED or first == self.tail:
+                break
+            superfluous.append(first)
+            count, size = count - 1, size - length
+        return superfluous
+
+    def after(self, trimmed: int) -> int:
+        """Return the oldest batch once `trimmed` batches are deleted."""
+        return self._log[trimmed][0]
+
+    def _set(self, key: str, value: bytes | None, revision: int) -> None:
+        if value is not None:
+            if key not in self._revisions:
+                insort(self._names, key)
+            self._revisions[key] = revision
+        elif self._revisions.pop(key, None) is not None:
+            del self._names[bisect_left(self._names, key)]
+
+
+class Verdict(Enum):
+    """The result of adding a commit to a draft."""
+
+    TAKEN = "taken"
+    BROKEN = "broken"
+    """A guard does not hold, as far as the image shows."""
+    UNCHANGED = "unchanged"
+    """Its guards hold, but it changes nothing, as far as the image shows."""
+    LATER = "later"
+    """It depends on the draft's other commits, or there is no room."""
+
+
+class TransactionDraft:
+    """A transaction in preparation. Its commits become the batch after the newest one in an image."""
+
+    LINKS: Final = 2
+    """The number of operations at the start that fail if another batch came first."""
+
+    def __init__(self, image: Image, nonce: bytes) -> None:
+        self.first = image.next
+        self.nonce = nonce
+        self._image = image
+        self._commits: list[list[Change]] = []
+        self._after: dict[str, tuple[int, bytes | None]] = {}
+        self._weight = 0
+
+    def __len__(self) -> int:
+        return len(self._commits)
+
+    def add(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> Verdict:
+        """Add a commit if possible. The keys of its guards were read."""
+        if any(guard.key in self._after for guard in guards):
+            return Verdict.LATER
+        if self._image.broken(guards) is not None:
+            return Verdict.BROKEN
+        changes: list[Change] = [
+            (op.key, op.value if isinstance(op, Put) else None)
+            for op in operations
+            if isinstance(op, Put) or self._exists(op.key)
+        ]
+        if not changes:
+            return Verdict.LATER if any(op.key in self._after for op in operations) else Verdict.UNCHANGED
+        added = weight(operations)
+        if self._commits and self._weight + added > _MAX_BATCH:
+            return Verdict.LATER
+        self._weight += added
+        self._after |= {key: (self.first + len(self), value) for key, value in changes}
+        self._commits.append(changes)
+        return Verdict.TAKEN
+
+    def batch(self) -> bytes:
+        """Return the data of the log's new node."""
+        oldest = self._image.after(len(self._image.superfluous()))
+        return _encode(Batch(self.nonce, oldest, self._commits))
+
+    def requests(self, batch: bytes, acl: Sequence[ACL]) -> list[zk.CheckVersion | zk.Create | zk.SetData | zk.Delete]:
+        """Return the transaction's operations."""
+        return [
+            zk.CheckVersion(log_path(self._image.tail), _ANY),
+            zk.Create(log_path(self.first), batch, acl, 0),
+            *_writes(self._image, self._after, acl),
+            *(zk.Delete(log_path(first), _ANY) for first in self._image.superfluous()),
+        ]
+
+    def _exists(self, key: str) -> bool:
+        value = self._after.get(key)
+        return key in self._image if value is None else value[1] is not None
+
+
+def _writes(
+    image: Image, after: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
+) -> Iterable[zk.Create | zk.SetData | zk.Delete]:
+    for key, (revision, value) in after.items():
+        if value is not None:
+            data = b"%d\n%b" % (revision, value)
+            yield zk.SetData(key_path(key), data, _ANY) if key in image else zk.Create(key_path(key), data, acl, 0)
+        elif key in image:
+            yield zk.Delete(key_path(key), _ANY)

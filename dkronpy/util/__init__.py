@@ -1,0 +1,1 @@
+"""Helpers that know nothing of jobs: threads, tasks, logging, files, sockets and TLS."""

@@ -1,0 +1,73 @@
+"""Keeps what waits for the outside from holding up anything else on an event loop, whichever library it is in."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from concurrent.futures import Executor
+from contextvars import Context
+from functools import cache, partial
+from ipaddress import ip_address
+from typing import Any, Final, cast
+
+from dkronpy.util.threads import Threads
+
+_NAMES: Final = Threads("host names", 500)
+_EACH_FUNCTION: Final = 8
+"""Threads for each function that is passed to `asyncio.to_thread`."""
+
+
+class Separated:
+    """A base of event loops. It replaces their few shared threads, which a silent name server or a hanging file would
+    use up."""
+
+    async def getaddrinfo(
+        self,
+        host: bytes | str | None,
+        port: bytes | str | int | None,
+        *,
+        family: int = 0,
+        type: int = 0,
+        proto: int = 0,
+        flags: int = 0,
+    ) -> list[Any]:
+        """Look up each name in a thread of its own, and an IP address at once."""
+        if host is None or is_address(host):
+            return socket.getaddrinfo(host, port, family, type, proto, flags)
+        return list(await _NAMES.ask(socket.getaddrinfo, host, port, family, type, proto, flags))
+
+    def run_in_executor(self, executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        """Without an executor, each function has its own threads."""
+        submit = _threads_for(_name(func)).start if executor is None else executor.submit
+        return asyncio.wrap_future(submit(func, *args), loop=cast("asyncio.AbstractEventLoop", self))
+
+
+async def canonical_name(host: str, within: float) -> str:
+    """Return a host's full name as the resolver knows it, or "" if it gives none. Raises UnicodeError or OSError,
+    including TimeoutError after `within` seconds."""
+    async with asyncio.timeout(within):
+        addresses = await asyncio.get_running_loop().getaddrinfo(host, None, flags=socket.AI_CANONNAME)
+    return next((name for _, _, _, name, _ in addresses if name), "")
+
+
+def is_address(host: object) -> bool:
+    """Whether a host is an IP address, which needs no look-up."""
+    try:
+        ip_address(str(host))
+    except ValueError:
+        return False
+    return True
+
+
+@cache
+def _threads_for(function: str) -> Threads:
+    return Threads(function, _EACH_FUNCTION)
+
+
+def _name(function: object) -> str:
+    """Name the function that does the work. `asyncio.to_thread` wraps it in the `run` of a context."""
+    while isinstance(function, partial):
+        in_context = isinstance(getattr(function.func, "__self__", None), Context)
+        function = function.args[0] if in_context else function.func
+    return f"{getattr(function, '__module__', '')}.{getattr(function, '__qualname__', type(function).__name__)}"
