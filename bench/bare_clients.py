@@ -60,7 +60,7 @@ async def dynamodb(address: str) -> AsyncGenerator[Write]:
     from aiobotocore.session import AioSession
 
     from dkronpy.storage.store.dynamodb.batch import item_key
-    from tests.support.dynamodb import PASSWORD, TABLE, USER
+    from tests.support.storage.dynamodb import PASSWORD, TABLE, USER
 
     made = AioSession().create_client(
         "dynamodb",

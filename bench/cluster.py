@@ -16,9 +16,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import spawns_per_second, syncs_per_second
 from dkronpy.cluster.replication.files import DataDirectory
-from tests.support.cluster import Cluster, ClusterNode
-from tests.support.etcd import Etcd, running_cluster
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import runners
+from tests.support.storage.etcd import Etcd, running_cluster
 
 STORES = {"own": "their own store", "etcd": "an outside etcd"}
 _ENDING = {signal.SIGALRM, signal.SIGINT, signal.SIGHUP, signal.SIGTERM}

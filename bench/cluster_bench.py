@@ -24,9 +24,9 @@ from cluster import STORES, RawLimits, etcd_pids, limit_time, prepared, raw_limi
 
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from tests.support.cluster import Cluster, ClusterNode
-from tests.support.etcd import Etcd
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import SECOND
+from tests.support.storage.etcd import Etcd
 
 KEPT_UP = 2.0
 """Unless runs pile up, they are recorded within this many seconds of their fire."""

@@ -13,8 +13,8 @@ from collections import defaultdict
 from pathlib import Path
 from statistics import median
 
-from tests.support.browser import Browser
-from tests.support.large_node import VIEWS, large_node
+from tests.support.agents.large_node import VIEWS, large_node
+from tests.support.features.browser import Browser
 
 
 def measure(browser: Browser, origin: str, tries: int) -> dict[str, list[float]]:

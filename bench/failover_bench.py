@@ -16,7 +16,7 @@ import time
 
 from cluster import cluster, raw_limits
 
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import until
 
 

@@ -31,8 +31,8 @@ from dkronpy.storage.history.search import Criteria, search
 from dkronpy.storage.history.sql.tables import execution_rows
 from dkronpy.storage.history.sqlite.history import SqliteHistory
 from dkronpy.storage.history.store.history import StoreHistory
-from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
-from tests.support.etcd import Etcd
+from tests.support.storage.databases import MariaDb, MongoDb, Postgres, fresh
+from tests.support.storage.etcd import Etcd
 
 SECOND: Final = 1_000_000_000
 START: Final = 1_795_219_200 * SECOND

@@ -22,7 +22,7 @@ import uvloop
 from agent import cpu_seconds
 from cluster import cluster
 
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.processes import HOST, free_port
 from tests.support.waiting import until
 

@@ -22,7 +22,7 @@ from cluster import cluster, raw_limits
 from simulated_nodes import serve
 
 from dkronpy.cluster.gossip.codec.messages import Address
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
 from tests.support.waiting import until
 

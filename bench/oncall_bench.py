@@ -37,9 +37,9 @@ from dkronpy.features.alerts.model.notification import Alarm, Notification, Subj
 from dkronpy.features.alerts.watchdog.alarms import AlarmKeeper
 from dkronpy.features.alerts.watchdog.cluster_faults import failing_channels, gone_nodes
 from dkronpy.storage.catalog.mirror import Versioned
-from tests.simulation.test_notifications import Watched  # earlier commits have it only there
+from tests.simulation.features.test_notifications import Watched  # earlier commits have it only there
 from tests.simulation.world import SimulatedNode
-from tests.support.host import health_checks
+from tests.support.agents.host import health_checks
 
 MOST, MOST_AT_NIGHT = 40, 5
 DEFAULT, QUIET, ADVISED = SETUPS = ("default", "quiet", "advised")

@@ -33,8 +33,8 @@ from dkronpy.core.model.records import Cursor
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Store
 from dkronpy.storage.store.embedded.store import SqliteStore
-from tests.support.cluster import Cluster
-from tests.support.etcd import Etcd
+from tests.support.agents.cluster import Cluster
+from tests.support.storage.etcd import Etcd
 from tests.support.waiting import until
 
 SETTLING = 5.0

@@ -30,8 +30,8 @@ from dkronpy.cluster.node import leader_session
 from dkronpy.core.model.nodes.order import Attach, Ended, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
 from dkronpy.core.model.runs.execution import State
 from dkronpy.util.garbage import collect_only_new
+from tests.support.agents.serf import our_node
 from tests.support.processes import HOST, free_port
-from tests.support.serf import our_node
 
 
 class SimulatedNode:

@@ -19,7 +19,7 @@ import uvloop
 from bench.bare_clients import BARE, Write
 from dkronpy.storage.store.contract import Guard, Put, Store
 from dkronpy.storage.store.embedded.store import SqliteStore
-from tests.support.stores import SERVERS
+from tests.support.storage.stores import SERVERS
 
 WRITERS: Final = (1, 16)
 KEYS: Final = 500

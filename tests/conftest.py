@@ -17,8 +17,9 @@ from hypothesis.internal.conjecture import providers
 
 from dkronpy.core.options import executors
 from dkronpy.core.schedule.zones import shared_zone
-from tests.support import consul, programs
+from tests.support import programs
 from tests.support.machine import MEMORY
+from tests.support.storage import consul
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))
 QUICK = bool(os.environ.get("DKRONPY_QUICK"))

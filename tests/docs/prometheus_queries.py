@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 from urllib.error import URLError
 
-from tests.support.prometheus import ask
+from tests.support.outside.prometheus import ask
 from tests.support.waiting import until
 
 PORT = 9090

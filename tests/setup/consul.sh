@@ -1,6 +1,6 @@
 #!/bin/sh
 # Consul, from its Go module: the version that most tests use, and the lowest that works. Building takes minutes, so it goes
-# on in the background: tests that need Consul wait for it (tests/support/consul.py).
+# on in the background: tests that need Consul wait for it (tests/support/storage/consul.py).
 set -eu
 . tests/setup/lib
 

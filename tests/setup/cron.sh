@@ -1,5 +1,5 @@
 #!/bin/sh
-# Debian's cron and its crontab. They only run in a mount namespace (tests/support/real_cron.py).
+# Debian's cron and its crontab. They only run in a mount namespace (tests/support/migration/real_cron.py).
 set -eu
 . tests/setup/lib
 packages=cron

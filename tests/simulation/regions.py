@@ -54,8 +54,8 @@ from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.secrets import Sealing
-from tests.support.memory_history import MemoryHistory
-from tests.support.memory_store import MemoryStore
+from tests.support.storage.memory_history import MemoryHistory
+from tests.support.storage.memory_store import MemoryStore
 
 NODES = [Member("n1", "127.0.0.1", 8946, {"dkron_version": "1", "rpc_addr": "127.0.0.1:1"})]
 

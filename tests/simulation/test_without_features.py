@@ -11,11 +11,11 @@ from dkronpy.core.model.job import Job, JobStatus
 from dkronpy.core.model.runs.execution import State
 from dkronpy.storage.history.contract import Query
 from tests.conftest import seeds
-from tests.simulation import test_scheduling
+from tests.simulation.core import test_scheduling
 from tests.simulation.regions import Node, Outside
 from tests.simulation.world import World
 from tests.support.virtual_time import on_virtual_clocks
-from tests.unit.leader.test_sessions import leading
+from tests.unit.cluster.leader.test_sessions import leading
 
 
 @pytest.mark.parametrize("seed", seeds(3, full=20))

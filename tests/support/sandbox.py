@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.databases import NOBODY
 from tests.support.programs import SYSTEM
+from tests.support.storage.databases import NOBODY
 
 ORDINARY_USER = os.geteuid() or NOBODY
 """The user who runs the tests, unless that is root."""

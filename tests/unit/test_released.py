@@ -1,4 +1,5 @@
-"""Everything that earlier releases offered still exists. `tests/support/offered.py` says what that includes."""
+"""Everything that earlier releases offered still exists. `tests/support/released/offered.py` says what that
+includes."""
 
 from __future__ import annotations
 
@@ -8,9 +9,9 @@ import sys
 
 import pytest
 
-from tests.support.offered import gone, offered
 from tests.support.programs import ROOT
-from tests.support.releases import RELEASES
+from tests.support.released.offered import gone, offered
+from tests.support.released.releases import RELEASES
 
 
 def test_nothing_offered_by_a_release_has_gone():

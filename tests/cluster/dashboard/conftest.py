@@ -12,8 +12,8 @@ from urllib.parse import quote
 import pytest
 
 from tests.conftest import FULL
-from tests.support.browser import Browser
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.agents.cluster import Cluster, ClusterNode
+from tests.support.features.browser import Browser
 from tests.support.packages import install
 from tests.support.waiting import until
 

@@ -7,7 +7,7 @@ from collections.abc import Generator
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.browser import WIDE
+from tests.support.features.browser import WIDE
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.browser import Browser
+from tests.support.features.browser import Browser
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

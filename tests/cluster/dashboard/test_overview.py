@@ -10,7 +10,7 @@ import pytest
 from selenium.webdriver.common.action_chains import ActionChains
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.browser import PHONE, WIDE
+from tests.support.features.browser import PHONE, WIDE
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
 

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support import showcase
-from tests.support.browser import Browser
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.agents import showcase
+from tests.support.agents.cluster import Cluster, ClusterNode
+from tests.support.features.browser import Browser
 from tests.support.forked import ROOT
-from tests.support.mail_server import HOST, mail_server
+from tests.support.outside.mail_server import HOST, mail_server
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("chromium-headless-shell", "chromedriver")]
 

@@ -12,8 +12,8 @@ from collections.abc import Callable, Generator
 import pytest
 
 from tests.conftest import FULL, sample
-from tests.support.browser import Browser
-from tests.support.large_node import VIEWS, large_node
+from tests.support.agents.large_node import VIEWS, large_node
+from tests.support.features.browser import Browser
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

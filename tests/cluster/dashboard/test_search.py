@@ -6,10 +6,10 @@ import pytest
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 
+from tests.cluster.dashboard.auth.test_access import Guarded, guarded
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.cluster.dashboard.test_access import Guarded, guarded
-from tests.cluster.dashboard.test_forms import value
-from tests.support.browser import PHONE, WIDE, Browser
+from tests.cluster.dashboard.jobs.test_forms import value
+from tests.support.features.browser import PHONE, WIDE, Browser
 from tests.support.waiting import until
 
 __all__ = ["guarded"]

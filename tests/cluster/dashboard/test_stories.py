@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.hand import Hand
+from tests.support.features.hand import Hand
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")

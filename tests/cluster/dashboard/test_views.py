@@ -7,7 +7,7 @@ from collections.abc import Generator
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.browser import PHONE, WIDE, Browser
+from tests.support.features.browser import PHONE, WIDE, Browser
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")

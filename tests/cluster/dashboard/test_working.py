@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")

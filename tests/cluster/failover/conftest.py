@@ -11,7 +11,7 @@ import pytest
 
 from tests.conftest import FULL
 from tests.support import network
-from tests.support.cluster import Cluster, Verdict
+from tests.support.agents.cluster import Cluster, Verdict
 from tests.support.network import Network
 
 REPEATS = range(5 if FULL else 1)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
-from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
 from tests.support.waiting import WaitTimeout
 

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.runs.execution import State
 from tests.conftest import FULL
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
 from tests.support.waiting import assert_soon, until
 

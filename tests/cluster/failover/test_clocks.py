@@ -12,7 +12,7 @@ from dkronpy.core.values.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault
 from tests.conftest import sample
-from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.processes import SECOND
 from tests.support.waiting import until
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")

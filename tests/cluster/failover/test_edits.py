@@ -18,7 +18,7 @@ import pytest
 from dkronpy.core.values.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS
 from tests.conftest import FULL
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.machine import measured
 from tests.support.processes import SECOND
 from tests.support.waiting import assert_soon
@@ -205,7 +205,7 @@ def test_no_run_is_lost_or_doubled_if_the_leader_sees_edits_late(
     longest = 4.0
     cluster = make_cluster()
     for server in cluster.servers:
-        server.module = ["tests.support.held_back", str(cluster.folder / f"hold-{server.name}")]
+        server.module = ["tests.support.faults.held_back", str(cluster.folder / f"hold-{server.name}")]
     cluster.start()
     rng = random.Random(seed)
 
@@ -229,7 +229,7 @@ def test_no_run_is_lost_or_doubled_if_the_leader_sees_edits_late(
 def test_a_leader_with_a_stalled_watch_steps_down(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster()
     for server in cluster.servers:
-        server.module = ["tests.support.held_back", str(cluster.folder / f"hold-{server.name}")]
+        server.module = ["tests.support.faults.held_back", str(cluster.folder / f"hold-{server.name}")]
     cluster.start()
     cluster.add_jobs()
     leader = cluster.wait_for_leader()

@@ -13,7 +13,7 @@ from collections.abc import Callable
 import pytest
 
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
 from tests.support.waiting import until
 

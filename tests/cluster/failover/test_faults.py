@@ -14,7 +14,7 @@ import pytest
 from tests.cluster.failover.conftest import REPEATS
 from tests.cluster.failover.judging import Fault, judge_fault, kill_leader, leader_and_others, pause_leader
 from tests.conftest import FULL, sample
-from tests.support.cluster import Cluster, Verdict
+from tests.support.agents.cluster import Cluster, Verdict
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")

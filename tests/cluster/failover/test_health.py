@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from dkronpy.api.auth.oidc.routes import BROWSED
-from tests.support.cluster import Cluster, ClusterNode
-from tests.support.databases import Postgres
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.operations import specification
+from tests.support.storage.databases import Postgres
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -36,7 +36,7 @@ def get(node: ClusterNode, path: str) -> tuple[int, str | None, bytes]:
 def test_scheduling_survives_a_library_cancelling_a_server_task(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(servers=2)
     for server in cluster.servers:
-        server.module = ["tests.support.cancelled", str(cluster.folder / f"cancel-{server.name}")]
+        server.module = ["tests.support.faults.cancelled", str(cluster.folder / f"cancel-{server.name}")]
     cluster.start()
     cluster.add_jobs()
     begin = int(time.time()) + 1

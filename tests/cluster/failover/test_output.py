@@ -12,7 +12,7 @@ import pytest
 
 from dkronpy.core.model.runs.execution import State
 from dkronpy.storage.history.store.history import OUTPUT_LIMIT
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")

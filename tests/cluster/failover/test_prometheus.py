@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from dkronpy.core.model.runs.execution import State
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
+from tests.support.outside.prometheus import ask
 from tests.support.processes import HOST, free_port
-from tests.support.prometheus import ask
 from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd", "prometheus")

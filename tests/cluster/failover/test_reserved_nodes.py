@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")

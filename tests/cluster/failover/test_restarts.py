@@ -13,7 +13,7 @@ import pytest
 
 from tests.cluster.failover.conftest import TAGS
 from tests.conftest import FULL
-from tests.support.cluster import Cluster, Verdict
+from tests.support.agents.cluster import Cluster, Verdict
 from tests.support.machine import measured
 from tests.support.waiting import assert_soon, until
 

@@ -8,8 +8,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from tests.support.cluster import Cluster
-from tests.support.small_disk import mounted
+from tests.support.agents.cluster import Cluster
+from tests.support.faults.small_disk import mounted
 from tests.support.waiting import assert_soon, until
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.values.times import rfc3339
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.processes import SECOND
 from tests.support.waiting import assert_soon
 

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from tests.support.api_node import ApiNode, api_node
-from tests.support.signed_in import TOKENS, SignedIn
+from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.agents.signed_in import TOKENS, SignedIn
 
 NOW = 1_795_000_000_000_000_000
 """2026-11-18T11:06:40Z, in ns."""

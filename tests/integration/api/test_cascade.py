@@ -6,7 +6,7 @@ import asyncio
 
 from dkronpy.features.dashboard.model import MAX_VIEWS
 from tests.integration.api.conftest import create
-from tests.integration.api.test_silences import read, silence
+from tests.integration.api.features.test_silences import read, silence
 
 
 async def send(api, method, path, **body):

@@ -13,8 +13,8 @@ from dkronpy.client import Client, Conflict, NotFound, Refused
 from dkronpy.core.model.runs.execution import State
 from dkronpy.storage.history.contract import HistoryError
 from tests.integration.api.conftest import NOW, create, job, problem
-from tests.integration.api.test_executions import ran
-from tests.support.api_node import NODE, ApiNode
+from tests.integration.api.runs.test_executions import ran
+from tests.support.agents.api_node import NODE, ApiNode
 
 GO_JOB: dict[str, Any] = {
     "id": "", "name": "nightly", "displayname": "", "timezone": "Europe/Berlin", "schedule": "0 30 2 * * *",

@@ -10,8 +10,8 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.runs.execution import Execution, State
 from tests.integration.api.conftest import NOW, SECOND, create
-from tests.integration.api.test_executions import listed, ran
-from tests.support.api_node import ApiNode
+from tests.integration.api.runs.test_executions import listed, ran
+from tests.support.agents.api_node import ApiNode
 
 RESOURCE: dict[str, Any] = {
     "name": "rotate", "schedule": "0 5 1 * * *", "timezone": "", "owner": "", "owner_email": "", "disabled": False,

@@ -13,10 +13,10 @@ from dkronpy.client import AsyncClient, Unavailable
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.storage.catalog.writers import receipts
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
-from tests.integration.api.test_backfills import at, ready
-from tests.support.api_node import ApiNode, api_node
-from tests.support.memory_store import Fault, MemoryData, MemoryStore
-from tests.support.signed_in import SignedIn
+from tests.integration.api.runs.test_backfills import at, ready
+from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.agents.signed_in import SignedIn
+from tests.support.storage.memory_store import Fault, MemoryData, MemoryStore
 
 RUN = "/v1/jobs/job1/run"
 KEY = {"Idempotency-Key": "the-key"}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.integration.api.conftest import problem
-from tests.support.signed_in import Person, SignedIn
+from tests.support.agents.signed_in import Person, SignedIn
 
 TEAM = {"level": "editor", "jobs": ["team-a-*"], "users": ["team-a"]}
 AS_TEAM = {"executor_config": {"command": "id", "su": "team-a"}}

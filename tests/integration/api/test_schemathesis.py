@@ -12,7 +12,7 @@ import pytest
 
 from dkronpy.api.openapi import document
 from tests.conftest import FULL, sample
-from tests.support.api_node import GROUP, NODE
+from tests.support.agents.api_node import GROUP, NODE
 
 ROOT = Path(__file__).parents[3]
 JOBS = 20
@@ -30,7 +30,7 @@ CHECKS = (
 
 @pytest.fixture
 def port(tmp_path: Path) -> Iterator[int]:
-    command = [sys.executable, "-m", "tests.support.api_node", str(tmp_path), "0", str(JOBS)]
+    command = [sys.executable, "-m", "tests.support.agents.api_node", str(tmp_path), "0", str(JOBS)]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         try:

@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.features.dashboard.model import MAX_ADDRESS, MAX_VIEWS
 from tests.integration.api.conftest import create, problem
-from tests.support.signed_in import Person, SignedIn
+from tests.support.agents.signed_in import Person, SignedIn
 
 
 async def listed(api: TestClient | Person, path: str, field: str = "name") -> list[Any]:

@@ -8,7 +8,7 @@ from typing import Any
 from aiohttp.test_utils import TestClient, TestServer
 
 from tests.integration.api.conftest import NOW, create, job, problem
-from tests.support.api_node import api_node
+from tests.support.agents.api_node import api_node
 
 
 async def test_the_life_of_a_job(tmp_path: Path) -> None:

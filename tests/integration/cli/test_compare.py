@@ -11,7 +11,7 @@ import pytest
 from dkronpy.client import Client
 from dkronpy.core.values.times import rfc3339
 from tests.integration.cli.conftest import Dkron
-from tests.support.fake_api import serving
+from tests.support.outside.fake_api import serving
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
 

@@ -15,8 +15,8 @@ from urllib.parse import quote
 import pytest
 
 from tests.integration.cli.conftest import Dkron
-from tests.integration.importing.test_stores import fill_redis
-from tests.support.dkron_data import (
+from tests.integration.features.migration.test_stores import fill_redis
+from tests.support.migration.dkron_data import (
     BOLTDB,
     EXECUTORS,
     V1,
@@ -26,9 +26,9 @@ from tests.support.dkron_data import (
     same_job,
     unpack_data_dir,
 )
-from tests.support.fake_api import problem, serving
+from tests.support.outside.fake_api import problem, serving
 from tests.support.processes import HOST, Agent
-from tests.support.redis import Redis
+from tests.support.storage.redis import Redis
 from tests.support.waiting import until
 
 

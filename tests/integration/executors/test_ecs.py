@@ -12,7 +12,7 @@ from dkronpy.executors import Context, Failed
 from dkronpy.executors.ecs import aws, running
 from dkronpy.executors.found import find, read
 from dkronpy.runner.system.process import MARK
-from tests.support.ecs import LOST, REGION, as_aws, container, error, new_cluster, write
+from tests.support.executors.ecs import LOST, REGION, as_aws, container, error, new_cluster, write
 
 pytestmark = pytest.mark.needs("moto_server")
 THROTTLED = error(400, "ThrottlingException")

@@ -16,7 +16,7 @@ from gcloud.aio.pubsub import publisher_client
 
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
-from tests.support.pubsub_server import HOST, pubsub_server, service_account
+from tests.support.executors.pubsub_server import HOST, pubsub_server, service_account
 
 TOPIC = "projects/p/topics/t"
 HELLO = b64encode(b"hello").decode()

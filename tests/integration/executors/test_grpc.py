@@ -13,7 +13,7 @@ import pytest
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
 from tests.support.certificates import make_certificates
-from tests.support.grpc_server import HOST, grpc_server
+from tests.support.executors.grpc_server import HOST, grpc_server
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
 from dkronpy.executors import Failed
 from dkronpy.executors.publisher import Publisher
-from tests.support.brokers import PASSWORD, USER, Kafka, when_sending
+from tests.support.executors.brokers import PASSWORD, USER, Kafka, when_sending
 
 pytestmark = pytest.mark.needs("kafka")
 

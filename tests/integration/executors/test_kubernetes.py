@@ -1,8 +1,9 @@
 """The `kubernetes` executor in a cluster.
 
 Kubernetes' API server takes too long for CI. Without it, a small server of the tests answers in its place
-(tests/support/api_server.py). After `tests/setup/kubernetes/install.sh`, the same tests run with the real API server
-and the real controller of Jobs. In both cases, a stand-in runs the containers (tests/support/kubelet.py).
+(tests/support/executors/api_server.py). After `tests/setup/kubernetes/install.sh`, the same tests run with the real API
+server and the real controller of Jobs. In both cases, a stand-in runs the containers
+(tests/support/executors/kubelet.py).
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.nodes.order import Order
-from tests.support.kubelet import Kubelet, running_kubelet
-from tests.support.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
-from tests.support.proxy import Proxy
+from tests.support.executors.kubelet import Kubelet, running_kubelet
+from tests.support.executors.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
+from tests.support.faults.proxy import Proxy
 from tests.support.waiting import until
 
 _RUN = """

@@ -14,7 +14,7 @@ from nats.js.api import DiscardPolicy
 
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.executors import Failed
-from tests.support.brokers import PASSWORD, USER, Nats, SecureNats, when_sending
+from tests.support.executors.brokers import PASSWORD, USER, Nats, SecureNats, when_sending
 
 pytestmark = pytest.mark.needs("nats-server")
 

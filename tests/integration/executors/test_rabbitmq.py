@@ -9,7 +9,7 @@ import aio_pika
 import pytest
 
 from dkronpy.executors import Failed
-from tests.support.brokers import PASSWORD, USER, RabbitMq, when_sending
+from tests.support.executors.brokers import PASSWORD, USER, RabbitMq, when_sending
 
 pytestmark = pytest.mark.needs("rabbitmq")
 LOGIN = f"{USER}:{quote(PASSWORD)}"

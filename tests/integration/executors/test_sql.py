@@ -15,8 +15,8 @@ import pytest
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.sql.executor import Sql, SqlOptions
 from dkronpy.storage.history.mysql.history import connect_options
-from tests.support.databases import MariaDb, Postgres, fresh
 from tests.support.servers import shared
+from tests.support.storage.databases import MariaDb, Postgres, fresh
 
 DATABASES = ("sqlite", "postgresql", "mariadb")
 UNDONE = b"dkron: rolled back: the database is as it was\n"

@@ -13,9 +13,9 @@ import pytest
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.ssh.executor import Ssh
 from dkronpy.executors.ssh.options import SshOptions
-from tests.support.proxy import Proxy
+from tests.support.executors.sshd import Sshd
+from tests.support.faults.proxy import Proxy
 from tests.support.servers import shared
-from tests.support.sshd import Sshd
 
 pytestmark = pytest.mark.needs("sshd")
 

@@ -14,7 +14,7 @@ import pytest
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.core.model.runs.execution import State
 from tests.integration.runner.conftest import Agent, pidfd
-from tests.support.hanging import Outside, own_mounts
+from tests.support.faults.hanging import Outside, own_mounts
 from tests.support.processes import free_port
 
 pytestmark = pytest.mark.own_interpreter

@@ -15,8 +15,8 @@ from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.http import parse_http
 from dkronpy.runner.http import HttpClient, Outcome
 from tests.support.certificates import equip, make_certificates
+from tests.support.outside.raw_server import OK, Then, raw_server, reset, stall
 from tests.support.processes import free_port
-from tests.support.raw_server import OK, Then, raw_server, reset, stall
 
 HEAD = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"

@@ -15,7 +15,7 @@ from dkronpy.core.model.runs.execution import State
 from dkronpy.runner.protocol import RunnerError
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support import forked
-from tests.support.impaired_runner import SYSTEM_CALLS
+from tests.support.faults.impaired_runner import SYSTEM_CALLS
 from tests.support.waiting import waiting
 
 needs_seccomp = pytest.mark.skipif(not SYSTEM_CALLS, reason="the numbers of this machine's system calls are unknown")
@@ -27,7 +27,7 @@ def impair(monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
     run = forked.run
 
     def impair(impairments: str) -> None:
-        command = ["tests.support.impaired_runner", impairments]
+        command = ["tests.support.faults.impaired_runner", impairments]
         monkeypatch.setattr(forked, "run", lambda module, env: run([*command, *module[1:]], env))
 
     return impair

@@ -20,7 +20,7 @@ from dkronpy.runner.journal import Journal, Spawned
 from dkronpy.runner.protocol import LONGEST, RunnerError
 from dkronpy.runner.spool import spool_name
 from tests.integration.runner.conftest import Agent, alive, fifo, pidfd, release
-from tests.support.small_disk import mounted
+from tests.support.faults.small_disk import mounted
 from tests.support.waiting import eventually
 
 KERNEL_TELLS = tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 15)

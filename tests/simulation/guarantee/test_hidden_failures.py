@@ -14,7 +14,7 @@ from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import Receives
 from dkronpy.features.alerts.state.outbox import MAX_SUBJECTS, Delivery
-from tests.simulation.test_on_call import URGENT, OnCall, hourly, play
+from tests.simulation.features.test_on_call import URGENT, OnCall, hourly, play
 
 
 def quiet(world):

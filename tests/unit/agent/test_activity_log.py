@@ -21,9 +21,9 @@ from dkronpy.features.reports.processors import syslog
 from dkronpy.storage.catalog.writers.audit import ArchivedStore
 from dkronpy.storage.catalog.writers.controls import Controls
 from dkronpy.storage.store.contract import Unavailable
-from tests.support.memory_store import Fault, MemoryData
+from tests.support.storage.memory_store import Fault, MemoryData
 from tests.support.waiting import eventually
-from tests.unit.catalog.server import KEYS, NOW, server
+from tests.unit.storage.catalog.server import KEYS, NOW, server
 
 AT = 1_795_000_000_123_456_789
 ACT = AuditEntry(AT, "anna", "deleted", "job", "grüße", origin="192.0.2.1")

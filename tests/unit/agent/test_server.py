@@ -19,7 +19,7 @@ from dkronpy.core.model.records import LEASE, Epoch, Lease
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Put
-from tests.support.memory_store import MemoryStore
+from tests.support.storage.memory_store import MemoryStore
 
 KEYS = Keys("dkron", FEATURE_KINDS)
 

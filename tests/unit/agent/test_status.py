@@ -18,7 +18,7 @@ from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
-from tests.support.api_node import ApiNode, api_node
+from tests.support.agents.api_node import ApiNode, api_node
 
 NOW = 1_795_000_000_000_000_000
 """2026-11-18T11:06:40Z, in ns."""

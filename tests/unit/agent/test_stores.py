@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.cluster.config import load
-from tests.support.stores import SERVERS
+from tests.support.storage.stores import SERVERS
 
 PACKAGES = {"dynamodb": "aiobotocore", "etcd": "aetcd", "redis": "redis", "zookeeper": "kazoo"}
 """The package that each backend requires."""

@@ -1,4 +1,4 @@
-"""Notifications to systemd. tests/cluster/test_start_stop.py checks them with a real agent."""
+"""Notifications to systemd. tests/cluster/node/test_start_stop.py checks them with a real agent."""
 
 from __future__ import annotations
 

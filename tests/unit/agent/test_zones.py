@@ -20,9 +20,9 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
 from dkronpy.storage.store.contract import Put, Store
-from tests.support.host import health_checks
-from tests.support.memory_store import MemoryData
-from tests.unit.catalog.server import KEYS, server
+from tests.support.agents.host import health_checks
+from tests.support.storage.memory_store import MemoryData
+from tests.unit.storage.catalog.server import KEYS, server
 
 BERLIN, TOKYO = "Europe/Berlin", "Asia/Tokyo"
 

@@ -11,8 +11,8 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import Query
-from tests.support.memory_history import MemoryHistory
-from tests.support.memory_store import MemoryStore
+from tests.support.storage.memory_history import MemoryHistory
+from tests.support.storage.memory_store import MemoryStore
 
 EXECUTIONS = st.lists(
     st.tuples(

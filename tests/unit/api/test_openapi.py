@@ -13,7 +13,7 @@ from aiohttp import web
 from openapi_spec_validator import validate
 
 from dkronpy.api.base.access import need_of
-from tests.support.api_node import api_node
+from tests.support.agents.api_node import api_node
 from tests.support.operations import specification
 
 METHODS = {"get", "put", "post", "patch", "delete"}

@@ -14,8 +14,8 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import HistoryError, Query
 from dkronpy.storage.store.contract import Event
-from tests.support.memory_history import MemoryHistory
-from tests.support.memory_store import MemoryStore
+from tests.support.storage.memory_history import MemoryHistory
+from tests.support.storage.memory_store import MemoryStore
 from tests.support.virtual_time import run
 
 KEYS = Keys("dkron")

@@ -13,7 +13,7 @@ import pytest
 from dkronpy.cli import main
 from dkronpy.cli.base import context
 from dkronpy.core.schedule.zones import local_zone
-from tests.support.fake_api import FakeServer, serving
+from tests.support.outside.fake_api import FakeServer, serving
 
 NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from dkronpy.cli import check
-from tests.support.fake_api import FakeServer, make_execution, make_job, problem
+from tests.support.outside.fake_api import FakeServer, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron
 
 FULL = {"name": "disk/n1", "text": "Full."}

@@ -23,7 +23,7 @@ from dkronpy import __version__
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.runs import logs
 from dkronpy.client import Client, Unreachable, transport
-from tests.support.fake_api import (
+from tests.support.outside.fake_api import (
     Answer,
     FakeServer,
     Request,
@@ -33,8 +33,8 @@ from tests.support.fake_api import (
     make_trigger,
     problem,
 )
+from tests.unit.cli.client.test_client import sse
 from tests.unit.cli.conftest import Dkron
-from tests.unit.cli.test_client import sse
 
 DOCS = Path(__file__).parents[3] / "docs" / "cli.md"
 

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from dkronpy.cli.commands import build_parser
-from tests.support.fake_api import FakeServer
+from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_commands import paths
@@ -25,8 +25,8 @@ OTHERS = {
     "dkron exporter": "a node",
     "dkron help": "test_commands.py",
     "dkron whatif": "test_whatif.py",
-    "dkron backup": "works on a store: tests/unit/cli/test_backup.py",
-    "dkron restore": "works on a store: tests/unit/cli/test_backup.py",
+    "dkron backup": "works on a store: tests/unit/cli/cluster/test_backup.py",
+    "dkron restore": "works on a store: tests/unit/cli/cluster/test_backup.py",
     "dkron check": "speaks as Nagios' plugins do: test_check.py",
     "dkron cluster join-command": "one line: test_joining.py",
     "dkron cluster recover": "works on a data directory: tests/cluster/failover/own_store",
@@ -37,11 +37,11 @@ OTHERS = {
     "dkron execution tail": "bytes: test_commands.py",
     "dkron job logs": "bytes: test_following.py",
     "dkron keygen": "a new key: test_commands.py",
-    "dkron record": "runs a command: tests/integration/record",
+    "dkron record": "runs a command: tests/integration/cli/record",
     "dkron token create": "shows a secret: test_tokens.py",
     "dkron secret set": "reads standard input: test_secrets.py",
     "dkron link create": "with a path that depends on the server: its own tests",
-    "dkron replay": "tests/unit/cli/test_replay.py",
+    "dkron replay": "tests/unit/cli/cluster/test_replay.py",
     "dkron report": "a report: test_views.py",
     "dkron shell": "Python: test_views.py",
     "dkron job create": "test_create.py",

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from dkronpy.cli.runs.logs import OPEN
-from tests.support.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
+from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
+from tests.unit.cli.client.test_client import sse
 from tests.unit.cli.conftest import Dkron
-from tests.unit.cli.test_client import sse
 
 RUNS = "/v1/jobs/a/executions"
 

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from dkronpy.cli.base.terminal import width as cell_len
-from tests.support.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
+from tests.support.outside.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
 from tests.unit.cli.conftest import Dkron
 
 GOLDEN = Path(__file__).parent / "golden"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.support.fake_api import FakeServer
+from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli.conftest import Dkron
 from tests.unit.cli.test_every_format import LINK, ROLE, SESSION, TOKEN
 

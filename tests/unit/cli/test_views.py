@@ -19,7 +19,7 @@ from dkronpy.cli.commands import build_parser
 from dkronpy.cli.completion import SHELLS
 from dkronpy.cli.completion_scripts import grammar
 from dkronpy.cli.runs.stats import quantile, sparkline
-from tests.support.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
+from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron
 
 FIRST = 1795262400000000000

@@ -12,7 +12,7 @@ import pytest
 from tests.cluster.failover.own_store.operating.machines import copy_disk
 from tests.cluster.failover.own_store.test_lost_servers import epochs, jobs_run, lose, roles, status
 from tests.conftest import sample
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(300)]

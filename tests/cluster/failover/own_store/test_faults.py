@@ -17,8 +17,8 @@ from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault, kill_leader, leader_and_others
 from tests.cluster.failover.test_clocks import leader_ahead
 from tests.conftest import sample
-from tests.support import small_disk
-from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
+from tests.support.faults import small_disk
 from tests.support.network import Network
 from tests.support.waiting import until
 

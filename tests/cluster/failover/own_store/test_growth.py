@@ -12,10 +12,10 @@ import pytest
 
 from dkronpy.core.values.times import rfc3339
 from tests.conftest import FULL
-from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
+from tests.support.outside.receiver import receiver
 from tests.support.processes import HOST, SECOND
-from tests.support.receiver import receiver
 from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")

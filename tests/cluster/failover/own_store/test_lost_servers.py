@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.storage.backup.file import Value, read
-from tests.cluster.test_backup import dkron
-from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.cluster.operations.test_backup import dkron
+from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.processes import free_port
 from tests.support.waiting import assert_soon, until
 

@@ -9,8 +9,8 @@ import pytest
 
 from dkronpy.core.values.times import rfc3339
 from tests.conftest import sample
-from tests.support import dkron_directory as dkron
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
+from tests.support.migration import dkron_directory as dkron
 from tests.support.processes import SECOND
 from tests.support.waiting import until
 

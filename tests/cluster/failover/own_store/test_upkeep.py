@@ -15,8 +15,8 @@ from urllib.error import HTTPError
 import pytest
 
 from dkronpy.core.values.times import rfc3339
-from tests.cluster.failover.test_rotation import done
-from tests.support.cluster import Cluster, ClusterNode
+from tests.cluster.failover.network.test_rotation import done
+from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.network import Network
 from tests.support.waiting import assert_soon, until
 
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.needs("etcd")
 def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(store=None)
     for each in cluster.servers:
-        each.module = ["tests.support.small_quota"]
+        each.module = ["tests.support.faults.small_quota"]
     cluster.start()
     last, server = cluster.etcd_leader(), cluster.servers[0]
     server.call("POST", "/v1/jobs", {"name": "loud", "executor": "external", "schedule": "@yearly"})

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.failover.own_store.test_upkeep import install
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")

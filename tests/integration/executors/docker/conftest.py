@@ -11,7 +11,7 @@ import pytest
 from dkronpy.executors import Context, Failed
 from dkronpy.executors.docker.executor import Docker
 from dkronpy.executors.found import read
-from tests.support import docker
+from tests.support.executors import docker
 from tests.support.servers import shared
 from tests.support.waiting import waiting
 

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from dkronpy.executors.docker import executor
-from tests.support.docker import IMAGE, Docker, Podman, needs_docker, shell
+from tests.support.executors.docker import IMAGE, Docker, Podman, needs_docker, shell
 from tests.support.waiting import until
 
 pytestmark = needs_docker

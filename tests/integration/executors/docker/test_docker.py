@@ -8,7 +8,7 @@ import time
 import pytest
 
 from dkronpy.executors import Failed
-from tests.support.docker import needs_docker, shell
+from tests.support.executors.docker import needs_docker, shell
 from tests.support.waiting import until
 
 pytestmark = needs_docker

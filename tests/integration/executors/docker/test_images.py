@@ -12,7 +12,7 @@ import pytest
 
 from dkronpy.executors.docker.engine import Engine
 from dkronpy.executors.docker.images import login
-from tests.support.docker import IMAGE, REGISTRY, needs_docker
+from tests.support.executors.docker import IMAGE, REGISTRY, needs_docker
 
 pytestmark = needs_docker
 

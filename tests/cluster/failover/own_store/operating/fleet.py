@@ -14,7 +14,7 @@ from tests.cluster.failover.own_store.operating.advice import Remedy, remedies
 from tests.cluster.failover.own_store.operating.machines import ORIGIN, Machine, new_key
 from tests.cluster.failover.own_store.operating.sights import Sight, look_at, untruths
 from tests.support import forked
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.waiting import WaitTimeout, until
 
 SETTLING_SECONDS = 90

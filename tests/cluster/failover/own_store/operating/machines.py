@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from dkronpy.cluster.replication.files import DataDirectory, Stage
-from tests.support.cluster import ClusterNode
+from tests.support.agents.cluster import ClusterNode
 from tests.support.processes import etcds, free_port
 
 ORIGIN = "origin"

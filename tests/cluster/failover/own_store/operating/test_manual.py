@@ -12,7 +12,7 @@ import pytest
 from tests.cluster.failover.own_store.operating.fleet import Fleet
 from tests.cluster.failover.own_store.operating.machines import Machine, copy_disk
 from tests.cluster.failover.own_store.test_upkeep import install
-from tests.support.cluster import Cluster
+from tests.support.agents.cluster import Cluster
 from tests.support.forked import ROOT
 from tests.support.waiting import until
 

@@ -1,0 +1,83 @@
+"""Calendars: what they exclude next, who uses them, and the form that makes and changes them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.dashboard.conftest import Dashboard
+from tests.cluster.dashboard.jobs.test_forms import shows_error, unfold
+
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
+
+YEAR = datetime.now(UTC).year + 1
+PARTY = f"BEGIN:VEVENT\nDTSTART:{YEAR}0301T200000Z\nDTEND:{YEAR}0301T230000Z\nSUMMARY:Party\nEND:VEVENT\n"
+
+
+def test_make_change_and_delete_a_calendar(dashboard: Dashboard, tmp_path: Path) -> None:
+    browser, server = dashboard.browser, dashboard.server
+    dashboard.open("/calendars")
+    browser.click("a", "New calendar")
+    browser.fill("#field-name", "Office")
+    browser.fill("#field-timezone", "Nowhere")
+    browser.click("button", "Add a country")
+    browser.fill("#field-holidays-0", "XX")
+    browser.fill("#field-days", "soon")
+    browser.click("button", "Save")
+    browser.shows("Not saved.")
+    for field, text in (("name", "'O'"), ("timezone", "Nowhere"), ("days", "'soon' is not a day")):
+        shows_error(browser, field, text)
+    browser.shows("XX not available")
+    assert browser.violations() == []
+    browser.fill("#field-name", "office")
+    browser.fill("#field-timezone", "UTC")
+    browser.fill("#field-holidays-0", "US")
+    browser.fill("#field-days", "12-24")
+    browser.put("input[type=date]", f"{YEAR}-02-01")
+    browser.click(".clicks button", "Add")
+    browser.until(f"document.querySelector('#field-days').value === '12-24\\n{YEAR}-02-01'")
+    file = tmp_path / "party.ics"
+    file.write_text(PARTY)
+    browser.find("#field-icalendar").send_keys(str(file))
+    browser.shows("1 event.")
+    unfold(browser, "Hours")
+    browser.click("button", "Add a time")
+    browser.click("#field-blackouts-0-kind option", "repeatedly")
+    browser.fill("#field-blackouts-0-schedule", "0 0 4 7 *")
+    browser.fill("#field-blackouts-0-duration", "1h")
+    browser.find(".beside", "Party")
+    browser.click("button", "Save")
+    browser.shows("Saved office.", "The coming year", "Christmas Day", f"1 Mar {YEAR}, 20:00–23:00 Party")
+    assert browser.violations() == []
+    assert browser.refused(400) >= 1
+    made = server.call("GET", "/v1/calendars/office")
+    assert (made["holidays"], made["days"], made["icalendar"]) == (["US"], ["12-24", f"{YEAR}-02-01"], PARTY)
+
+    dashboard.job("0-office", schedule="@daily", calendars=["office"])
+    browser.find(".pill", "0-office")
+    browser.click(".crumbs a", "Calendars")
+    browser.find("tr .pill", "0-office")
+    assert browser.violations() == []
+    server.call("PUT", "/v1/calendars/office", {"all_jobs": True, "description": "Closed by another user"})
+    browser.shows("Closed by another user", "all jobs", "nothing within a year")
+    browser.click("a.opens", "office")
+    browser.click("button", "Delete")
+    browser.click("dialog button", "Delete")
+    browser.shows("is used by 0-office")
+    assert browser.refused(409) == 1
+    server.call("DELETE", "/v1/jobs/0-office")
+    browser.click("button", "Delete")
+    browser.click("dialog button", "Delete")
+    browser.shows("office was deleted.")
+    browser.refused(404)  # the page may have loaded it again just before it knew
+
+
+def test_a_new_calendar_does_not_replace_another(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    dashboard.server.call("PUT", "/v1/calendars/taken", {"days": ["12-25"]})
+    dashboard.open("/calendar")
+    browser.fill("#field-name", "taken")
+    browser.click("button", "Save")
+    shows_error(browser, "name", "is in use: choose another name, or edit that calendar")

@@ -1,0 +1,30 @@
+"""The message of a real agent says what to do, and its link takes the failure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from tests.support.outside.mail_server import HOST, mail_server
+from tests.support.processes import Agent
+from tests.support.waiting import until
+
+URL = "https://cron.example.com"
+
+
+def test_a_mail_says_what_to_do_and_lets_its_reader_take_the_failure(make_agent: Callable[..., Agent]) -> None:
+    with mail_server() as server:
+        agent = make_agent(options=["--notify-after=1s", f"--public-url={URL}"]).start()
+        mail = {"to": ["ops@example.com"], "host": HOST, "port": server.port}
+        assert agent.call("PUT", "/v1/channels/ops", {"mail": mail, "default": True}).status == 201
+        refused = "echo 'ssh: connect to host db9 port 22: Connection refused'; false"
+        agent.job("extract", refused, schedule="@manually", notes="Ask the database team.", notify={"level": "urgent"})
+        agent.job("publish", "true", schedule="", parent_job="extract")
+        assert agent.call("POST", "/v1/jobs/extract/run").status < 300
+        until(lambda: server.mails, 60, "a mail about the failure")
+        text = server.mails[0].part()
+        assert text.startswith("Urgent: extract failed on node1: ssh: connect to host db9")
+        assert all(words in text for words in ("Ask the database team.", "publish waits for this.", "can't be reached"))
+        (path,) = re.findall(rf"Take it: {URL}(\S+)", text)
+        assert agent.call("POST", path).status < 400
+        until(lambda: [one["taken"] for one in agent.get("/v1/silences")] == [True], 10, "the failure is taken")

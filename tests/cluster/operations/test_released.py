@@ -1,0 +1,102 @@
+"""The current version opens everything that earlier releases stored: the data directories of a single server and of a
+cluster, and backups."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from dkronpy.core.values.times import parse_rfc3339
+from tests.support import forked
+from tests.support.faults.wall_clock import WallClock
+from tests.support.processes import SECOND
+from tests.support.released.releases import FIRST_SERVER, RELEASES, metric_names, recorded_cluster
+
+pytestmark = pytest.mark.needs("libfaketimeMT.so.1")
+
+CLUSTERS = [release for release in RELEASES if (release / "cluster.tar.gz").exists()]
+MOVING = {"next", "running", "updated_at", "status", "last_success", "last_error", "last_missed"}
+"""Fields that change as time passes."""
+COUNTING = {"success_count", "error_count", "missed_count"}
+
+
+@pytest.fixture
+def answers(release):
+    return json.loads((release / "answers.json").read_text())
+
+
+@pytest.fixture
+def clock(answers, tmp_path):
+    """Return a clock three hours after the release's last change, so fires have come due and been missed since."""
+    changed = parse_rfc3339(answers["/jobs/several/changes"][0]["at"])
+    return WallClock(tmp_path, changed / SECOND + 10_800 - time.time())
+
+
+@pytest.mark.parametrize("source", ["directory", "backup"])
+@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
+def test_data_of_earlier_releases_is_complete(make_agent, tmp_path, release, source, answers, clock):
+    data = tmp_path / "data"
+    if source == "directory":
+        unpack(release / "data.tar.gz", tmp_path)
+    else:
+        forked.dkron("restore", str(release / "backup.file"), f"--data-dir={data}", env=clock.environment)
+        for channel in answers.get("/channels", ()):
+            del channel["fault"]  # a backup lacks the key of the secrets
+    agent = make_agent(data=data, options=[f"--node-name={FIRST_SERVER}"], environment=clock.environment).start()
+    assert_complete(answers, agent.get)
+
+    assert agent.ended("check", agent.run("check"))["state"] == "success"
+    metrics = metric_names(agent.call("GET", "/metrics").body.decode())
+    assert not set((release / "metrics.txt").read_text().split()) - metrics
+
+
+@pytest.mark.needs("etcd")
+@pytest.mark.parametrize("release", CLUSTERS, ids=lambda release: release.name)
+def test_each_server_of_an_earlier_cluster_has_all_data(tmp_path, release, answers, clock):
+    with recorded_cluster(tmp_path) as cluster:
+        unpack(release / "cluster.tar.gz", tmp_path)
+        for server in cluster.servers:
+            server.clock = clock
+        cluster.start()
+        for server in cluster.servers:
+            assert_complete(answers, partial(server.call, "GET"))
+        cluster.follower().dkron("job", "run", "parent", "--wait")
+
+
+def unpack(archive: Path, folder: Path) -> None:
+    subprocess.run(["tar", "-xzf", archive, "-C", folder], check=True)
+
+
+def assert_complete(answers: dict[str, Any], get: Callable[[str], Any]) -> None:
+    changed = [line for path, then in answers.items() for line in changes(then, get(f"/v1{path}"), path)]
+    assert not changed, "\n".join(changed)
+    (waiting,) = get("/v1/triggers")
+    assert (waiting["job_name"], waiting["at"]) == ("plain", "2036-01-01T00:00:00Z")
+
+
+def changes(then: Any, now: Any, place: str) -> Iterator[str]:
+    """Yield where today's answer lacks something the release stored. Newer runs and new fields are allowed."""
+    match then, now:
+        case dict(), dict():
+            for name, value in then.items():
+                if name not in now:
+                    yield f"{place}.{name} is gone"
+                elif name == "outage" and value is None:
+                    continue  # one begins when a fire is missed
+                elif name not in MOVING and not (name in COUNTING and now[name] >= value):
+                    yield from changes(value, now[name], f"{place}.{name}")
+        case list(), list() if any(isinstance(item, dict) and "id" in item for item in (*then, *now)):
+            yield from changes({item["id"]: item for item in then}, {item["id"]: item for item in now}, place)
+        case list(), list() if len(then) == len(now):
+            for number, (old, new) in enumerate(zip(then, now, strict=True)):
+                yield from changes(old, new, f"{place}[{number}]")
+        case _:
+            if then != now:
+                yield f"{place}: {then!r} became {now!r}"

@@ -1,0 +1,151 @@
+"""/v1/drill, with servers that only say what the test tells them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.model.names import PROBE
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Epoch
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.features.drill.model import SETTLING, Condition, DrillFault, Strike
+from dkronpy.features.reports.receivers import told_at_end
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
+from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
+from tests.support.agents.api_node import NODE, ApiNode
+
+KILL = {"fault": "kill"}
+AT = NOW + 2_900_000_000
+OTHER = Member("node2", "127.0.0.2", 8946, {"server": "true"})
+BACK = NOW + 4 * SECOND
+FIRES = range(NOW + SECOND, NOW + 7 * SECOND, SECOND)
+"""Those of the probe, if the server is back at `BACK`."""
+
+
+@pytest.fixture(autouse=True)
+async def _two_servers(node: ApiNode) -> None:
+    node.cluster.others = [OTHER]
+    await node.write(Put(node.keys.epoch(), encode(Epoch(1, NODE, 0))))
+
+
+async def begin(api: TestClient, **fields: Any) -> Any:
+    async with api.post("/v1/drill", json=KILL | fields) as response:
+        assert response.status == 200, await response.text()
+        return await response.json()
+
+
+async def result(api: TestClient) -> Any:
+    async with api.get("/v1/drill") as response:
+        assert response.status in (200, 204), await response.text()
+        return await response.json() if response.status == 200 else None
+
+
+async def probed(node: ApiNode) -> None:
+    for fire in FIRES:
+        await node.finish(Execution(PROBE, fire, 1, OTHER.name, State.SUCCESS, fire=fire, started=fire, finished=fire))
+
+
+async def test_a_dry_run_changes_nothing(node: ApiNode, api: TestClient) -> None:
+    drill = await begin(api, fault="freeze", dry_run=True)
+    assert (drill["node"], drill["others"], drill["duration"], drill["no_probe"]) == (NODE, ["node2"], "10s", "")
+    assert (node.cluster.strikes, dict(node.mirror.jobs)) == ([], {})
+
+
+async def test_a_drill_is_recorded_and_its_probe_expires_and_tells_nobody(node: ApiNode, api: TestClient) -> None:
+    await begin(api, fault="freeze", duration="5s", node=NODE)
+    assert node.cluster.strikes == [Strike(DrillFault.FREEZE, NODE, 1, AT, 5 * SECOND)]
+    probe = node.mirror.jobs[PROBE].value
+    assert (probe.notify.to, probe.expires_at) == ((), AT + 67 * SECOND)
+    hooked = node.settings.model_copy(update={"cronitor_endpoint": "http://127.0.0.1:1"})
+    assert [*told_at_end(hooked, probe)] == []
+    act = ("drilled", NODE, "freeze for 5s")
+    await recorded(
+        node, lambda: act in [(a.value.action, a.value.name, a.value.detail) for a in node.mirror.activity.values()]
+    )
+    assert "another drill is under way" in await problem(await api.post("/v1/drill", json=KILL), 409)
+
+
+@pytest.mark.parametrize(
+    ("body", "field"),
+    [
+        ({}, "fault"),
+        ({"fault": ["kill"]}, "fault"),
+        (KILL | {"dryrun": True}, "dryrun"),
+        (KILL | {"dry_run": "true"}, "dry_run"),
+        (KILL | {"node": 1}, "node"),
+        (KILL | {"duration": "5s"}, "duration"),
+        ({"fault": "freeze", "duration": "1h"}, "duration"),
+        ({"fault": "freeze", "duration": 5}, "duration"),
+    ],
+)
+async def test_mistakes_harm_nobody(node: ApiNode, api: TestClient, body: dict[str, Any], field: str) -> None:
+    assert await problem(await api.post("/v1/drill", json=body), 400, field)
+    assert node.cluster.strikes == []
+
+
+async def test_a_cluster_that_is_not_fit_is_refused(node: ApiNode, api: TestClient) -> None:
+    async def refusal(**fields: str) -> str:
+        return await problem(await api.post("/v1/drill", json=KILL | fields), 409)
+
+    assert "node1 leads now, not node2" in await refusal(node="node2")
+    node.cluster.conditions[NODE] = Condition(1)
+    assert "process 1" in await refusal()
+    node.cluster.leader_name = None
+    assert "no server leads" in await refusal()
+    node.cluster.conditions["node2"] = Condition(7, ("its clock is wrong",))
+    assert "node2: its clock is wrong" in await refusal()
+    node.cluster.others = [OTHER.with_status(MemberStatus.FAILED)]
+    assert "node2: it is not alive" in await refusal()
+    await node.catalog.controls.pause(reason="", by="anna")
+    assert "paused" in await refusal()
+    node.cluster.others = [OTHER.with_status(MemberStatus.LEFT)]
+    assert "no other server" in await refusal()
+    await create(api, PROBE)
+    assert "give that job another name" in await refusal()
+    assert node.cluster.strikes == []
+
+
+async def test_the_probe_is_off_where_it_could_not_run(node: ApiNode, api: TestClient) -> None:
+    node.cluster.conditions["node2"] = Condition(7, no_probe="allow-commands does not have this command")
+    assert (await begin(api))["no_probe"] == "on node2, allow-commands does not have this command"
+    assert node.mirror.jobs[PROBE].value.disabled
+
+
+async def test_the_result_waits_for_the_server_and_for_every_fire(node: ApiNode, api: TestClient) -> None:
+    assert await problem(await api.get("/v1/drill"), 404)
+    await create(api, "mine", schedule="*/5 * * * * *")
+    await begin(api)
+    await probed(node)
+    await node.write(Put(node.keys.epoch(), encode(Epoch(2, "node2", AT + SECOND // 4))))
+    node.now = BACK + 3 * SECOND
+    assert await result(api) is None
+    node.cluster.conditions = {NODE: Condition(8, awake=BACK), "node2": Condition(7, ledger=(*FIRES, FIRES[2]))}
+    assert await result(api) is None
+    node.now += SETTLING
+    shown = await result(api)
+    assert [(one["job"], one["count"], one["first"]) for one in shown["missed"] + shown["twice"]] == [
+        ("mine", 1, "2026-11-18T11:06:45Z"),
+        (PROBE, 1, "2026-11-18T11:06:43Z"),
+    ]
+    figures = ("passed", "leader", "takeover_seconds", "back_seconds", "pid", "fires", "witnessed")
+    assert [shown[name] for name in figures] == [False, "node2", 0.25, 1.1, 8, 7, 7]
+
+
+async def test_a_server_that_stays_away_fails_the_drill(node: ApiNode, api: TestClient) -> None:
+    await node.catalog.controls.drain("node2", by="anna")
+    assert (await begin(api))["no_probe"] == "the other servers are drained"
+    await node.finish(Execution("long", 5, 1, NODE, State.LOST, finished=BACK, error="its runner is gone"))
+    node.now = node.cluster.strikes[0].latest_end
+    shown = await result(api)
+    assert (shown["passed"], shown["back_seconds"], shown["missed"]) == (False, None, [])
+    assert [(one["job"], one["detail"]) for one in shown["lost"]] == [("long", "on node1: its runner is gone")]
+
+
+async def test_a_drill_without_a_fault_has_no_result(node: ApiNode, api: TestClient) -> None:
+    await begin(api)
+    node.now, node.cluster.conditions[NODE] = BACK, Condition(7, spared="it no longer leads")
+    assert "unharmed: it no longer leads" in await problem(await api.get("/v1/drill"), 409)

@@ -1,0 +1,230 @@
+"""Taking jobs and giving them back, with the leader's switcher and old schedulers that the test plays."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from dkronpy.features.migration.cutover import switcher
+from dkronpy.features.migration.cutover.switcher import Switcher
+from dkronpy.features.migration.health import switch_faults
+from dkronpy.features.migration.model.move import Errand, Findings, Question, Switched
+from dkronpy.features.migration.store.moves import moving_jobs
+from tests.integration.api.conftest import NOW, SECOND, create, problem
+from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.agents.signed_in import SignedIn
+from tests.support.waiting import waiting
+
+COUNTERPART = {"scheduler": "cron", "name": "date", "place": "/etc/crontab"}
+
+
+@dataclass
+class Stage:
+    """Plays the old schedulers, the leader's adoption of edits, and the clock."""
+
+    node: ApiNode
+    api: TestClient
+    answers: dict[tuple[str, Errand], dict[str, Any]] = field(default_factory=dict)
+    """What a node answers instead of success."""
+    asked: list[tuple[str, Errand, str]] = field(default_factory=list)
+
+    async def ask(self, question: Question) -> Findings:
+        names = [subject.job.name for subject in question.subjects]
+        self.asked += [(question.node, question.errand, name) for name in names]
+        success = {"cut": self.node.now} if question.errand in (Errand.STOP, Errand.RESUME) else {}
+        answer = self.answers.get((question.node, question.errand), success)
+        self.node.now += 1
+        return Findings(switched=tuple(Switched(name, **answer) for name in names))
+
+    async def add(self, name: str = "a", **fields: Any) -> None:
+        await create(self.api, name, **{"schedule": "* * * * * *", "shadow": True, **fields})
+        async with self.api.put(f"/v1/jobs/{name}/counterpart", json=COUNTERPART) as response:
+            assert response.status == 204
+
+    async def post(self, path: str, **body: Any) -> dict[str, Any]:
+        async with self.api.post(f"/v1/jobs/{path}", json=body) as response:
+            assert response.status in (200, 202), await response.text()
+            return await response.json()
+
+    async def move(self, name: str = "a") -> dict[str, Any]:
+        async with self.api.get("/v1/moves") as response:
+            return next(move for move in await response.json() if move["job_name"] == name)
+
+    async def until(self, name: str = "a", **wanted: Any) -> dict[str, Any]:
+        async with waiting(60, f"the move has {wanted}"):
+            while not wanted.items() <= (move := await self.move(name)).items():
+                self.node.now += SECOND // 2 + 7
+                for job in list(self.node.mirror.jobs.values()):
+                    await self.node.state(job.value.name, adopted=job.value.since)
+                await asyncio.sleep(switcher.TICK)
+        return move
+
+    async def sides(self, name: str = "a") -> list[bool | None]:
+        """Return whether each revision is a shadow; None for one whose fires wait."""
+        return [None if edit.job.waits else edit.job.shadow for edit in await self.node.catalog.jobs.edits(name)]
+
+
+@pytest.fixture
+async def stage(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Stage]:
+    monkeypatch.setattr(switcher, "TICK", 0.002)
+    monkeypatch.setattr(switcher, "AGAIN", 0.002)
+    stage = Stage(node, api)
+    running = asyncio.create_task(Switcher(node.catalog, stage.ask, node.cluster.members).run())
+    yield stage
+    assert running.cancel(), running.exception()
+    await asyncio.wait([running])
+
+
+async def test_take_and_give_back(stage: Stage) -> None:
+    await stage.add()
+    assert (await stage.post("a/take"))["side"] == "taking"
+    taken = await stage.until(side="here")
+    assert parse_rfc3339(taken["cut"]) > NOW + 2 * SECOND
+    assert (await stage.post("a/take")) == taken
+    await stage.post("a/give-back")
+    await stage.until(side="there")
+    assert [errand for _, errand, _ in stage.asked] == ["check_stop", "stop", "check_resume", "resume"]
+    sides = await stage.sides()
+    assert (sides[:3], sides[-1], sides.count(None)) == ([True, None, True], True, 2)
+    acts = [act.value.detail for act in stage.node.mirror.activity.values() if act.value.action == "switched"]
+    assert acts == [
+        "asked to take it from cron",
+        "taken from cron",
+        "asked to give it back to cron",
+        "given back to cron",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("errand", "answer", "failure"),
+    [
+        (Errand.CHECK_STOP, {"refused": "no right"}, f"{NODE}: no right"),
+        (Errand.STOP, {"refused": "no right"}, f"{NODE}: no right"),
+        (
+            Errand.CHECK_STOP,
+            {"absent": True},
+            f"the old scheduler on {NODE} doesn't have the job: import it again, or use --by-hand",
+        ),
+    ],
+)
+async def test_a_refused_switch_leaves_the_job_where_it_is(stage: Stage, errand, answer, failure) -> None:
+    await stage.add()
+    stage.answers[NODE, errand] = answer
+    await stage.post("a/take")
+    assert (await stage.until(side="there"))["failure"] == failure
+    assert False not in await stage.sides()
+    assert not stage.node.mirror.jobs["a"].value.waits
+
+
+async def test_a_job_is_not_taken_if_nobody_would_run_it(stage: Stage) -> None:
+    await stage.add(tags={"role": "db"})
+    await stage.post("a/take")
+    assert "no live node here" in (await stage.until(side="there"))["failure"]
+    await stage.node.catalog.controls.pause(reason="", by="me")
+    await stage.add("b")
+    await stage.post("b/take")
+    assert "dkron unpause" in (await stage.until("b", side="there"))["failure"]
+    assert stage.asked == []
+
+
+async def test_fires_wait_for_a_machine_that_does_not_answer(stage: Stage, api: TestClient) -> None:
+    stage.node.cluster.others += [Member(name, "127.0.0.2", 8946, {}) for name in ("far", "without")]
+    stage.answers["without", Errand.CHECK_STOP] = {"absent": True}
+    stage.answers["far", Errand.STOP] = {"refused": "the disk is full"}
+    await stage.add()
+    await stage.post("a/take")
+    move = await stage.until(waiting="far: the disk is full")
+    assert (move["side"], bool(move["fires_wait_since"])) == ("taking", True)
+    assert "far: the disk is full" in switch_faults(moving_jobs(stage.node.mirror))["switch"].details
+    for method, path in (("PATCH", "a"), ("DELETE", "a"), ("DELETE", "a/counterpart"), ("POST", "a/give-back")):
+        async with api.request(method, f"/v1/jobs/{path}", json={}) as response:
+            assert "is being switched" in await problem(response, 409)
+    async with api.delete("/v1/jobs/a/switch") as response:
+        assert "--by-hand" in await problem(response, 409)
+    del stage.answers["far", Errand.STOP]
+    await stage.until(side="here", waiting="")
+    assert ("without", Errand.STOP, "a") not in stage.asked
+    assert switch_faults(moving_jobs(stage.node.mirror)) == {}
+
+
+async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
+    await stage.add(schedule="45 * * * * *", shadow=False, concurrency="forbid")
+    run = Execution("a", NOW, 1, NODE, State.RUNNING)
+    await stage.node.fly(run)
+    await stage.post("a/give-back")
+    await stage.until(waiting="a run is in flight here, and the job does not allow overlap")
+    stage.node.now = NOW + 58 * SECOND
+    await stage.node.finish(run)
+    await stage.until(waiting="it is about to fire")
+    await stage.until(side="there")
+    assert await stage.sides() == [False, None, True]
+
+
+async def test_by_hand(stage: Stage, api: TestClient) -> None:
+    await stage.add()
+    assert (await stage.post("a/take", by_hand=True))["by_hand"]
+    stage.node.now = NOW + 10 * SECOND
+    for at, status in ((NOW - SECOND, 409), (NOW + 11 * SECOND, 400)):
+        async with api.post("/v1/jobs/a/switch", json={"at": rfc3339(at)}) as response:
+            await problem(response, status, "at")
+    move = await stage.post("a/switch", at=rfc3339(NOW + 4 * SECOND))
+    assert (move["side"], move["cut"]) == ("here", rfc3339(NOW + 4 * SECOND))
+    await stage.post("a/give-back", by_hand=True)
+    stage.node.now += 3 * SECOND
+    async with api.delete("/v1/jobs/a/switch") as response:
+        assert (await response.json())["side"] == "here"
+    assert await stage.sides() == [True, None, True, False, False, None, False, False]
+    assert stage.asked == []
+
+
+async def test_dependents_follow_their_parent(stage: Stage, api: TestClient) -> None:
+    await stage.add()
+    await stage.add("b", schedule="", parent_job="a")
+    async with api.post("/v1/jobs/b/take") as response:
+        assert "runs after 'a'" in await problem(response, 409)
+    await stage.post("a/take")
+    await stage.post("b/take")
+    await stage.until(side="here")
+    assert (await stage.move("b"))["side"] == "here"
+    last = Execution("a", NOW, 1, NODE, State.RUNNING)
+    await stage.node.fly(last)
+    await stage.post("a/give-back")
+    await stage.until(side="there")
+    assert (await stage.move("b"))["side"] == "here", "the last run here still has to start it"
+    await stage.node.finish(last)
+    await stage.until("b", side="there")
+    assert {name for _, _, name in stage.asked} == {"a"}
+
+
+async def test_an_edit_does_not_change_sides(stage: Stage, api: TestClient) -> None:
+    await stage.add()
+    async with api.patch("/v1/jobs/a", json={"shadow": False}) as response:
+        assert "dkron take a" in await problem(response, 409, "shadow")
+    async with api.delete("/v1/jobs/a/counterpart") as response:
+        assert response.status == 204
+    async with api.post("/v1/jobs/a/take") as response:
+        assert "has no old scheduler" in await problem(response, 409)
+    async with api.patch("/v1/jobs/a", json={"shadow": False}) as response:
+        assert response.status == 200
+
+
+async def test_a_job_that_runs_on_both_sides_is_not_reported_as_taken(stage: Stage, api: TestClient) -> None:
+    await stage.add(shadow=False)
+    async with api.post("/v1/jobs/a/take") as response:
+        assert "runs on both sides" in await problem(response, 409)
+
+
+async def test_only_admins_name_counterparts(signed_in: SignedIn) -> None:
+    await signed_in.job("a")
+    await signed_in.role("team", level="editor", jobs=["a"])
+    person = await signed_in.token("anna", "team")
+    async with person.put("/v1/jobs/a/counterpart", json=COUNTERPART) as response:
+        await problem(response, 403)

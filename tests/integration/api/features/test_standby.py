@@ -1,0 +1,328 @@
+"""One cluster's API, and the copy that another one makes of it."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import time
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from dkronpy.cluster.config import Scope, Token
+from dkronpy.core.model.auth.roles import Level, Role
+from dkronpy.core.model.job import Job, JobState, JobStatus
+from dkronpy.core.model.outage import Outage, Problem
+from dkronpy.core.model.records import Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.core.values.units import DAY
+from dkronpy.features.dashboard.kinds import VIEWS
+from dkronpy.features.standby.copier import Copier
+from dkronpy.features.standby.kinds import DELETIONS
+from dkronpy.features.standby.model import BY, Bulletin, Inquiry, Stance
+from dkronpy.features.standby.partner import Partner
+from dkronpy.features.standby.rules import Copied, Setback
+from dkronpy.features.standby.store import pairing_of
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.store.contract import Delete, Put
+from tests.integration.api.conftest import job
+from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.processes import free_port
+
+STANCE = Stance("west", "", schedules=False, turn=0, copied=0)
+KEY, OTHER_KEY = b"k" * 16, b"o" * 16
+
+
+@dataclass
+class Regions:
+    east: ApiNode
+    api: TestClient[Any, Any]
+    west: ApiNode
+    partner: Partner
+    copier: Copier
+
+    async def send(self, method: str, path: str, body: object = None) -> None:
+        async with self.api.request(method, path, json=body) as response:
+            assert response.ok, await response.text()
+
+    async def bulletin(self) -> Bulletin:
+        bulletin = await self.partner.exchange(self.copier.inquiry(STANCE))
+        assert isinstance(bulletin, Bulletin), bulletin
+        return bulletin
+
+    async def copy(self, *unseen: str) -> Copied:
+        mine = pairing_of(self.west.mirror)
+        assert mine is not None
+        mine = msgspec.structs.replace(mine, value=msgspec.structs.replace(mine.value, unseen=unseen))
+        copied = await self.copier.copy(await self.bulletin(), mine)
+        if copied is None:  # something was deleted
+            copied = await self.copier.copy(await self.bulletin(), mine)
+        assert copied is not None
+        return copied
+
+
+@pytest.fixture
+async def regions(tmp_path: Path) -> AsyncGenerator[Regions]:
+    async with (
+        api_node(tmp_path, standby_of=["http://west.example"]) as east,
+        api_node(tmp_path) as west,
+        TestClient(TestServer(east.app)) as api,
+    ):
+        east.store_keys, west.store_keys = [KEY], [KEY]
+        await east.pairings.begin(standby=False)
+        await west.pairings.begin(standby=True)
+        sealing = Sealing(lambda: west.store_keys)
+        copier = Copier(west.store, west.mirror, west.catalog.now, sealing)
+        partner = Partner([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
+        yield Regions(east, api, west, partner, copier)
+        await partner.close()
+
+
+def records(node: ApiNode, kind: str) -> dict[Any, Any]:
+    return {id: record.value for id, record in node.mirror.table(node.keys.kinds[kind]).items()}
+
+
+async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Regions) -> None:
+    east, west = regions.east, regions.west
+    for method, path, body in (
+        ("PUT", "/v1/calendars/off", {"days": ["12-24"]}),
+        ("PUT", "/v1/groups/a%20b", {"max": 2}),
+        ("PUT", "/v1/settings", {"env": {"A": "b"}}),
+        ("POST", "/v1/jobs", job("z", calendars=["off"])),
+        ("POST", "/v1/jobs", job("a", parent_job="z")),
+        ("POST", "/v1/jobs", {"name": "far", "executor": "external", "schedule": "@daily"}),
+        ("GET", "/v1/jobs/far/ping", None),
+        ("POST", "/v1/jobs/z/links", {}),
+        ("POST", "/v1/silences", {"jobs": ["z"]}),
+        ("POST", "/v1/jobs/z/run", {"at": "2040-01-01T00:00:00Z"}),
+        ("POST", "/v1/pause", {}),
+    ):
+        await regions.send(method, path, body)
+    await east.state("z", success_count=3, adopted=1)
+    assert await regions.copy() == Copied()
+    kinds = "jobs", "calendars", "groups", "settings", "pings", "links", "linkkey", "triggers", "pause", "silences"
+    for kind in kinds:
+        assert records(west, kind) == records(east, kind) != {}, kind
+    assert regions.copier.states == {"z": JobState(success_count=3)}
+
+    await regions.send("POST", "/v1/jobs/z/run")
+    assert (await regions.bulletin()).records == {}, "neither what is unchanged, nor a run for now"
+    for path in ("/v1/jobs/a", "/v1/jobs/z", "/v1/groups/a%20b"):
+        await regions.send("DELETE", path)
+    await regions.copy()
+    assert ([*west.mirror.jobs], records(west, "groups"), records(west, "silences")) == (["far"], {}, {})
+
+    await regions.send("POST", "/v1/jobs", job("z"))
+    await regions.copy()
+    assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
+
+
+async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
+    regions: Regions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("dkronpy.features.standby.copier.PAGE", 2)
+    mine, sent = pairing_of(regions.west.mirror), []
+    assert mine is not None
+    for name in "abcde":
+        await regions.send("POST", "/v1/jobs", job(name))
+    while not sent or await regions.copier.copy(sent[-1], mine) is None:
+        sent.append(await regions.bulletin())
+        if len(sent) == 1:
+            await regions.send("DELETE", "/v1/jobs/a")
+    assert [[*one.records] for one in sent] == [["jobs/a", "jobs/b"], ["jobs/c", "jobs/d"], ["jobs/e", "states/a"], []]
+    assert [*regions.west.mirror.jobs] == [*"bcde"]
+
+
+async def test_a_whole_copy_finds_deletions_if_the_other_cluster_sends_no_keys(regions: Regions) -> None:
+    mine = pairing_of(regions.west.mirror)
+    assert mine is not None
+    await regions.send("PUT", "/v1/groups/a", {"max": 2})
+    await regions.copy()
+    await regions.send("DELETE", "/v1/groups/a")
+    for _ in range(3):
+        copied = await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), keys=None), mine)
+    assert (copied, records(regions.west, "groups")) == (Copied(), {})
+
+
+async def test_the_copy_has_the_time_zone_whatever_its_own_host_has(regions: Regions) -> None:
+    await regions.east.catalog.zones.begin("Asia/Tokyo", server="n1")
+    await regions.west.catalog.zones.begin("Europe/Berlin", server="n1")
+    assert await regions.copy() == Copied()
+    zone = regions.west.mirror.zone
+    assert zone is not None
+    assert (zone.name, zone.follows) == ("Asia/Tokyo", "")
+
+
+async def test_earlier_releases_find_the_copy_of_a_shadow_disabled(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a", shadow=True))
+    assert json.loads((await regions.bulletin()).records["jobs/a"])["disabled"] is True
+    await regions.copy()
+    west = regions.west
+    copy = west.mirror.jobs["a"].value
+    assert (copy.shadow, copy.disabled) == (True, False)
+    for key in (west.keys.job("a"), west.keys.edit("a", copy.since)):
+        entry = await west.store.get(key)
+        assert entry is not None
+        assert b'"disabled":true' in entry.value
+
+
+async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> None:
+    west = regions.west
+    west.store_keys = [OTHER_KEY]
+    for name in ("db", "mail"):
+        await regions.send("PUT", f"/v1/secrets/{name}", {"value": "swordfish"})
+    await regions.send("PUT", "/v1/channels/ops", {"webhook": "https://hooks.example/hidden"})
+    sent = str((await regions.bulletin()).records)
+    assert "swordfish" not in sent
+    assert "hidden" not in sent
+    (missing,) = (await regions.copy()).missing
+    assert "channels/ops, secrets/db, secrets/mail:" in missing
+
+    await west.catalog.secrets.put("db", "own", None, by="ann")
+    west.store_keys = [OTHER_KEY, KEY]
+    assert await regions.copy() == Copied()
+    assert [west.catalog.secrets.opened(name) for name in ("db", "mail")] == ["own", "swordfish"]
+    assert "hidden" in str(west.channels.opened("ops"))
+
+    for name in ("db", "mail"):
+        await regions.send("DELETE", f"/v1/secrets/{name}")
+    await regions.copy()
+    assert [*west.mirror.secrets] == []
+
+
+async def test_what_was_made_here_is_deleted_only_if_the_other_cluster_has_deleted_it(regions: Regions) -> None:
+    west = regions.west
+    for name in ("deleted", "renewed", "own"):
+        await west.catalog.secrets.put(name, "older", None, by="ann")
+    for name in ("deleted", "renewed"):
+        await regions.send("PUT", f"/v1/secrets/{name}", {"value": "swordfish"})
+        await regions.send("DELETE", f"/v1/secrets/{name}")
+    await west.catalog.secrets.put("renewed", "newer", None, by="ann")
+    assert await regions.copy() == Copied()
+    assert west.mirror.secrets.keys() == {"renewed", "own"}
+
+
+async def test_old_marks_of_deletions_are_removed(regions: Regions) -> None:
+    east = regions.east
+    for days, name in ((0, "a"), (10, "b"), (91, "c")):
+        east.now = time.time_ns() + days * DAY
+        await east.views.put(name, "#/jobs", by="ann")
+        await east.views.delete(name, by="ann")
+    assert records(east, "deletions").keys() == {"views/b", "views/c"}
+
+
+async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluster_changes_it(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("PUT", "/v1/secrets/db", {"value": "swordfish"})
+    await regions.east.catalog.roles.put(Role("team", Level.VIEWER), by="ann")
+    await regions.copy()
+    async with TestClient(TestServer(west.app)) as api:
+        for path in ("/v1/secrets/db", "/v1/roles/team"):
+            assert (await api.delete(path)).ok
+    for after in (regions.copier.revision, 0):
+        regions.copier.revision = after
+        (missing,) = (await regions.copy()).missing
+        assert "still has secrets/db, which was deleted here" in missing
+        assert (west.mirror.secrets, west.mirror.roles) == ({}, {})
+    await regions.send("PUT", "/v1/secrets/db", {"value": "marlin"})
+    assert await regions.copy() == Copied()
+    assert west.catalog.secrets.opened("db") == "marlin"
+
+
+async def test_a_deletion_is_forgotten_if_the_other_cluster_is_restored(regions: Regions) -> None:
+    east = regions.east
+    _, view = await east.views.put("a", "#/jobs", by="ann")
+    await east.views.delete("a", by="ann")
+    await regions.copy()
+    await east.write(Delete(east.keys.of(DELETIONS)("views/a")), Put(east.keys.of(VIEWS)("a"), encode(view)))
+    regions.copier.revision = 0
+    await regions.copy()
+    assert ([*regions.west.mirror.table(VIEWS)], records(regions.west, "deletions")) == (["a"], {})
+
+
+async def test_a_backfill_can_be_cancelled_on_a_standby(regions: Regions) -> None:
+    east, west = regions.east, regions.west
+    await regions.send("POST", "/v1/jobs", job("a"))
+    backfill = Backfill(east.mirror.jobs["a"].value.created, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2))
+    await east.write(Put(east.keys.backfill("a"), encode(backfill)))
+    await regions.copy()
+    async with TestClient(TestServer(west.app)) as api:
+        assert (await (await api.delete("/v1/jobs/a/backfill")).json())["state"] == "cancelling"
+    regions.copier.revision = 0
+    await regions.copy()
+    assert west.mirror.backfills["a"].value.cancelled
+
+
+async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.east.state("a", success_count=1, last_success=9, status=JobStatus.SUCCESS)
+    await west.state("a", outage=Outage(Problem.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
+    await west.write(Put(west.keys.backfill("a"), encode(Backfill(1, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2)))))
+    await west.catalog.roles.put(Role("team", Level.VIEWER), by=BY)
+    assert pairing_of(west.mirror) is not None
+    await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), pairing_of(west.mirror))
+    copy = regions.copier.states["a"]
+    assert (copy.status, copy.outage, copy.backfill) == (JobStatus.SUCCESS, None, BackfillProgress(1, 1))
+    assert ([*west.mirror.backfills], [*west.mirror.roles]) == (["a"], ["team"])
+
+
+async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("POST", "/v1/jobs", job("changed"))
+    for name in ("changed", "new", "stale"):
+        await west.catalog.jobs.put(Job(name, owner="ann"), by="ann")
+    copied = await regions.copy("changed", "new")
+    assert {name: one.owner for name, one in records(west, "jobs").items()} == {"changed": "ann", "new": "ann"}
+    assert "jobs/changed, jobs/new:" in copied.missing[0]
+
+    await regions.send("PATCH", "/v1/jobs/changed", {"owner": "bob"})
+    assert (await regions.copy(*copied.unseen)).unseen == ("new",)
+    assert west.mirror.jobs["changed"].value.owner == "bob"
+
+
+async def test_nothing_is_copied_once_the_role_has_changed(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    before = pairing_of(regions.west.mirror)
+    assert before is not None
+    await regions.west.pairings.replace(before, msgspec.structs.replace(before.value, standby=False))
+    assert await regions.copier.copy(await regions.bulletin(), before) is None
+    assert not regions.west.mirror.jobs
+    assert ("resumed", "scheduling") in [(act.action, act.kind) for act in records(regions.west, "activity").values()]
+
+
+async def test_a_cluster_that_gives_way_takes_no_more_changes(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    east = (await regions.bulletin()).stance.id
+    answer = await regions.partner.exchange(Inquiry(Stance("west", east, schedules=True, turn=1, copied=0)))
+    assert isinstance(answer, Bulletin)
+    assert (answer.stance.schedules, answer.stopped) == (False, False)
+    assert ("paused", "scheduling") in [(act.action, act.kind) for act in records(regions.east, "activity").values()]
+    posted = "/v1/jobs", "/v1/jobs/a/run", "/v1/unpause", "/v1/silences", "/take/a/link"
+    for method, path in (("DELETE", "/v1/jobs/a"), *(("POST", path) for path in posted)):
+        async with regions.api.request(method, path, json=job("b")) as response:
+            assert (response.status, "http://west.example" in await response.text()) == (409, True)
+    await regions.send("PUT", "/v1/secrets/db", {"value": "x"})
+
+
+@pytest.mark.parametrize("token", ["", "wrong", "reader"])
+async def test_a_refusal_by_one_server_is_no_silence(tmp_path: Path, token: str) -> None:
+    tokens = (Token(Scope.READ, "ann", hashlib.sha256(b"reader").digest()),)
+    async with api_node(tmp_path, tokens=tokens) as node, TestServer(node.app) as server:
+        partner = Partner([f"http://127.0.0.1:{free_port()}", str(server.make_url(""))], token)
+        setback = await partner.exchange(Inquiry(STANCE))
+        await partner.close()
+    assert isinstance(setback, Setback)
+    assert (setback.silent, "role admin" in setback.text) == (False, True)
+
+
+async def test_a_cluster_without_a_leader_is_silent(regions: Regions, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(regions.east.cluster, "leader", lambda: None)
+    setback = await regions.partner.exchange(Inquiry(STANCE))
+    assert isinstance(setback, Setback)
+    assert setback.silent

@@ -1,0 +1,369 @@
+"""Why a job ran, did not run, ran late or will run: the verdict, and what people read."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+from aiohttp.test_utils import TestClient
+
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Cursor, Sweep
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Origin, ParentRun, Reason, State, Trigger
+from dkronpy.core.model.runs.figures import RunMark
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description
+from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
+from tests.integration.api.conftest import NOW, SECOND, create, problem
+from tests.integration.api.runs.test_executions import ran
+from tests.support.agents.api_node import NODE, ApiNode
+
+DUE = NOW + 10 * SECOND
+"""The first fire of a job that runs every 10 s: 11:06:50."""
+
+
+async def explain(api: TestClient, at: str = "", job: str = "job1", **query: str) -> dict[str, Any]:
+    query = {**query, "at": at} if at else query
+    async with api.get(f"/v1/jobs/{job}/explain", params=query) as response:
+        assert response.status == 200, await response.text()
+        return await response.json()
+
+
+def idle(group: int, state: State, reason: str, **fields: Any) -> Execution:
+    return Execution("job1", group, state=state, reason=reason, fire=group, decided=group, **fields)
+
+
+async def words(node: ApiNode, api: TestClient, *executions: Execution, at: str = "2026-11-18T11:06:50Z") -> str:
+    """Return what the API says about these executions, without the time at the beginning."""
+    await create(api)
+    node.now = NOW + 65 * SECOND
+    for execution in executions:
+        await (node.finish(execution) if execution.state.final else node.fly(execution))
+    return (await explain(api, at))["explanation"].removeprefix("Wed 18 Nov, 11:06:50 UTC: ")
+
+
+async def test_a_future_fire(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    found = await explain(api)
+    assert (found["verdict"], found["fire_time"]) == ("will_run", "2026-11-18T11:06:50Z")
+    assert found["explanation"] == f"Wed 18 Nov, 11:06:50 UTC: it will run on {NODE}."
+    assert (found["definition"]["schedule"], found["definition_by"]) == ("@every 10s", "api")
+    found = await explain(api, "2026-11-18T11:06:55Z")
+    assert (found["verdict"], found["fire_time"], found["next"]) == ("no_fire", None, "2026-11-18T11:07:00Z")
+    await api.post("/v1/pause", json={"reason": "moving house"})
+    found = await explain(api)
+    assert found["verdict"] == "will_not_run"
+    assert "because someone has paused all scheduling (moving house). Resume" in found["explanation"]
+    await api.post("/v1/unpause")
+    await create(api, tags={"role": "web"})
+    found = await explain(api)
+    assert found["verdict"] == "will_not_run"
+    assert "because no live node has the job's tags (role=web). Start a node" in found["explanation"]
+    await create(api, concurrency="forbid")
+    await node.fly(ran(NOW, State.RUNNING))
+    node.cluster.leader_name = None
+    found = await explain(api)
+    assert found["verdict"] == "will_run"
+    assert found["explanation"].endswith(
+        "once a server leads the cluster. If the current run is still running then, this one will be skipped."
+    )
+    await node.state("job1", spent=True)
+    assert (await explain(api))["verdict"] == "will_not_run"
+
+
+async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) -> None:
+    async def told(**fields: Any) -> str:
+        await create(api, tags={"node": "db1"}, **fields)
+        found = await explain(api)
+        assert found["verdict"] == "will_not_run"
+        return found["explanation"].partition("because ")[2]
+
+    unknown = "no live node has the job's tags (node=db1). Start a node with these tags, or change the tags."
+    assert await told() == unknown, "the fire does not wait for a node that nobody knows"
+    executors.learn(Description("docker"))
+    lacking = "no live node with its tags can run docker. Start a node that can run it, or change the job's tags."
+    assert await told(executor="docker", executor_config={}) == lacking
+    mark = RunMark("5-1-db1", 5, 5, 6, 0)
+    await node.state("job1", last_good=mark)
+    assert await told() == "db1 is away. Start it again. The run will wait up to 1m for one."
+    await node.state("job1", last_good=None)
+    node.cluster.others = [Member("db1", "10.0.0.9", 8946, {"node": "db1"}, MemberStatus.FAILED)]
+    assert await told(catchup={"window": "10m"}) == "db1 is away. Start it again. The run will wait up to 10m for one."
+    assert await told(catchup={"policy": "none"}) == "db1 is away. Start it again."
+
+
+@pytest.mark.parametrize(
+    ("fields", "says"),
+    [
+        ({"disabled": True}, "the job is disabled."),
+        (
+            {"schedule": "", "parent_job": "p"},
+            "no run is due. The job has no schedule: it runs after every success of p.",
+        ),
+        ({"starts_at": "2026-11-18T12:00:00Z"}, "no run is due. The job starts on Wed 18 Nov, 12:00 UTC."),
+        ({"expires_at": "2026-11-18T11:06:45Z"}, "no run is due. The job expired on Wed 18 Nov, 11:06:45 UTC."),
+        ({"schedule": "@every 7s"}, "no run is due. The job's schedule is “Every 7s”."),
+        (
+            {"schedule": "0 30 2 * * *", "timezone": "Europe/Berlin"},
+            "no run is due. The job's schedule is “At 02:30” in Europe/Berlin.",
+        ),
+    ],
+)
+async def test_why_there_is_no_fire(api: TestClient, fields: dict[str, Any], says: str) -> None:
+    await create(api, "p")
+    await create(api, **fields)
+    found = await explain(api, "2026-11-18T11:06:50Z", timezone="UTC")
+    assert (found["verdict"], found["explanation"]) == ("no_fire", f"Wed 18 Nov, 11:06:50 UTC: {says}")
+
+
+async def test_a_change_that_removed_the_fire(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    node.now = NOW + 5 * SECOND
+    await create(api, schedule="@every 1h")
+    node.now = NOW + 15 * SECOND
+    says = (await explain(api, "2026-11-18T11:06:50Z"))["explanation"]
+    changed = "It had a run at this time until someone changed the job on Wed 18 Nov, 11:06:45 UTC."
+    assert says.endswith(f"no run was due. The job's schedule is “Every 1h”. {changed}")
+    await create(api, disabled=True)
+    node.now = NOW + 25 * SECOND
+    says = (await explain(api, "2026-11-18T11:07:00Z"))["explanation"]
+    assert says.endswith(": the job was disabled: someone disabled it on Wed 18 Nov, 11:06:55 UTC.")
+
+
+async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    found = await explain(api, "2026-11-18T11:06:30Z")
+    assert found["verdict"] == "no_job"
+    assert found["explanation"].endswith(": the job did not exist yet: someone created it on Wed 18 Nov, 11:06:40 UTC.")
+    node.now = NOW + 65 * SECOND
+    assert (await explain(api, "2026-11-18T11:06:50Z"))["verdict"] == "undecided"
+    await node.finish(ran(NOW + 10 * SECOND, State.FAILED), b"x")
+    await node.fly(ran(NOW + 20 * SECOND, State.RUNNING))
+    await node.finish(idle(NOW + 30 * SECOND, State.SKIPPED, "overlap"))
+    await node.finish(idle(NOW + 40 * SECOND, State.MISSED, "outside_window", last=NOW + 50 * SECOND, count=2))
+    found = await explain(api, "2026-11-18T11:06:50.5Z")
+    assert (found["verdict"], found["fire_time"]) == ("ran", "2026-11-18T11:06:50Z")
+    assert found["explanation"] == f"Wed 18 Nov, 11:06:50 UTC: it failed on {NODE} (exit code 3)."
+    assert [e["state"] for e in found["executions"]] == ["failed"]
+    assert (await explain(api, "2026-11-18T11:07:00Z"))["verdict"] == "in_flight"
+    assert (await explain(api, "2026-11-18T11:07:10Z"))["verdict"] == "skipped"
+    for at in ("2026-11-18T11:07:20Z", "2026-11-18T11:07:30Z"):
+        found = await explain(api, at)
+        assert (found["verdict"], found["fire_time"]) == ("missed", at)
+        assert "The same is true of all 2 fires until Wed 18 Nov, 11:07:30 UTC." in found["explanation"]
+    assert (await explain(api, "2026-11-18T11:07:25Z"))["verdict"] == "no_fire"
+
+
+@pytest.mark.parametrize(
+    ("reason", "detail", "says"),
+    [
+        (
+            Reason.OVERLAP,
+            Obstacle(in_flight=NOW),
+            "the run of Wed 18 Nov, 11:06:40 UTC was still running, and the job does not allow overlap. Check",
+        ),
+        (Reason.PAUSED, "", "all scheduling was paused."),
+        (Reason.EXCLUDED, Obstacle(calendar="company"), "calendar company excludes that time."),
+        (Reason.NO_TARGET, "", "no live node could run it. Start a node"),
+        (Reason.NO_TARGET, Obstacle(executor="docker"), "no live node can run docker. Start a node"),
+        (
+            Reason.OUTSIDE_WINDOW,
+            "",
+            "no server could start it in time, and then it was too late for the job's catch-up window of 1m. If",
+        ),
+        (
+            Reason.SUPERSEDED,
+            Obstacle(newer=NOW),
+            "the run of Wed 18 Nov, 11:06:40 UTC replaced it, and the job only runs the newest.",
+        ),
+        (
+            Reason.QUEUE_FULL,
+            "5 of 5 runs wait",
+            "as many runs as the job's queue_limit",
+        ),
+        (Reason.DELETED, "", "the job was deleted while it waited."),
+    ],
+)
+async def test_why_a_fire_did_not_run(
+    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
+) -> None:
+    skipped = Blocker(reason, detail).record(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
+    assert (await words(node, api, skipped)).startswith(f"it did not run, because {says}")
+
+
+async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: TestClient) -> None:
+    missed = idle(DUE, State.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
+    says = "it did not run, because no live node had the job's tags (db1 was away). Start a node"
+    assert (await words(node, api, missed)).startswith(says)
+
+
+@pytest.mark.parametrize(
+    ("reason", "detail", "until", "says"),
+    [
+        (Reason.OVERLAP, Obstacle(in_flight=NOW), 0, "the run of Wed 18 Nov, 11:06:40 UTC is still running."),
+        (Reason.GROUP_FULL, Obstacle(full_groups=("db", "web")), 0, "all places in db, web are taken."),
+        (
+            Reason.NO_TARGET,
+            "db1 is away",
+            NOW + 80 * SECOND,
+            "no live node has the job's tags (db1 is away). It gives up on Wed 18 Nov, 11:08 UTC.",
+        ),
+    ],
+)
+async def test_why_a_run_waits(
+    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
+) -> None:
+    waiting = Blocker(reason, detail).record(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
+    assert await words(node, api, waiting) == f"it is waiting, because {says}"
+
+
+async def test_results_on_several_nodes(node: ApiNode, api: TestClient) -> None:
+    first = [ran(DUE, State.FAILED, node="c"), ran(DUE, State.FAILED, node="d"), ran(DUE, node="a"), ran(DUE, node="b")]
+    found = await words(node, api, *first, ran(DUE, node="d", attempt=2))
+    assert found == "it succeeded on a and b, and failed on c (exit code 3), and succeeded on d at attempt 2."
+
+
+async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
+    killed = msgspec.structs.replace(ran(DUE, State.KILLED), ended_by="anna", error="killed on request")
+    assert await words(node, api, killed) == "it was killed on node1 by anna."
+    cancelled = idle(DUE + 10 * SECOND, State.SKIPPED, Reason.CANCELLED, ended_by="anna")
+    found = await words(node, api, cancelled, at="2026-11-18T11:07:00Z")
+    assert ": it did not run, because anna cancelled it while it waited." in found
+
+
+async def test_who_started_a_run(node: ApiNode, api: TestClient) -> None:
+    runs = {
+        "anna started it by hand, and it succeeded on node1.": (Trigger.MANUAL, Origin("anna")),
+        "it ran after load, which ended on Wed 18 Nov, 11:06:40 UTC, and it succeeded on node1.": (
+            Trigger.PARENT,
+            Origin(parents=(ParentRun("load", 5, NOW),)),
+        ),
+        "a trigger file started it, and it succeeded on node1.": (Trigger.FILE, Origin("node1")),
+    }
+    for says, (trigger, origin) in runs.items():
+        run = msgspec.structs.replace(ran(DUE), trigger=trigger, origin=origin)
+        assert await words(node, api, run) == says
+
+
+@pytest.mark.parametrize(
+    ("decided", "waited_for", "sent", "says"),
+    [
+        (30, "", 0, "no server could start it earlier"),
+        (0, Reason.OVERLAP, 30, "it waited for an earlier run to end"),
+        (0, Reason.GROUP_FULL, 30, "it waited for a place in its concurrency group"),
+        (0, Reason.NO_TARGET, 1, "node1 did not start it earlier"),
+        (0, "", 0, "node1 did not start it earlier"),
+    ],
+)
+async def test_why_a_run_started_late(
+    node: ApiNode, api: TestClient, decided: int, waited_for: str, sent: int, says: str
+) -> None:
+    run = msgspec.structs.replace(
+        ran(DUE),
+        decided=DUE + decided * SECOND,
+        waited_for=waited_for,
+        not_before=DUE + sent * SECOND if sent else 0,
+        started=DUE + 31 * SECOND,
+        finished=DUE + 40 * SECOND,
+    )
+    assert await words(node, api, run) == f"it succeeded on node1. It started 31s late, because {says}."
+
+
+async def test_a_fire_that_is_no_longer_recorded(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    node.now = NOW + 25 * SECOND
+    await node.state("job1", adopted=NOW)
+    at = "2026-11-18T11:06:50Z"
+    for cursor, verdict in (
+        (Cursor(NOW + 15 * SECOND), "forgotten"),
+        (Cursor(NOW + 5 * SECOND), "undecided"),
+        (Cursor(NOW + 15 * SECOND, sweeps=(Sweep(NOW, "", NOW + 12 * SECOND),)), "undecided"),
+    ):
+        await node.write(Put(node.keys.cursor(), encode(cursor)))
+        assert (await explain(api, at))["verdict"] == verdict
+    await node.state("job1", decided=NOW + 11 * SECOND)
+    assert (await explain(api, at))["verdict"] == "forgotten"
+
+
+async def test_the_definition_of_that_time_applies(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule="@every 10s")
+    node.now = NOW + 30 * SECOND
+    await create(api, schedule="@every 1h")
+    assert (await explain(api, "2026-11-18T11:06:50Z"))["definition"]["schedule"] == "@every 10s"
+    assert (await explain(api, "2026-11-18T11:07:20Z"))["verdict"] == "no_fire"
+
+
+async def test_a_fire_in_the_same_second_as_an_edit(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule="@every 10s")
+    node.now = NOW + 10 * SECOND + SECOND // 2
+    await create(api, schedule="@every 5s")
+    found = await explain(api, "2026-11-18T11:06:50.9Z")
+    assert (found["fire_time"], found["definition"]["schedule"]) == ("2026-11-18T11:06:50Z", "@every 10s")
+    node.now = NOW + 15 * SECOND + SECOND // 2
+    await create(api, schedule="@every 1h")
+    found = await explain(api, "2026-11-18T11:06:55.9Z")
+    assert (found["fire_time"], found["definition"]["schedule"]) == ("2026-11-18T11:06:55Z", "@every 5s")
+    await create(api, "made-later", schedule="@every 5s")
+    assert (await explain(api, "2026-11-18T11:06:55.9Z", "made-later"))["verdict"] == "no_fire"
+
+
+async def test_the_whole_minute(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule="7 30 2 * * *", timezone="Europe/Berlin")
+    at = "2026-11-19T01:30:00Z"
+    assert (await explain(api, at))["verdict"] == "no_fire"
+    found = await explain(api, at, minute="true")
+    assert (found["verdict"], found["at"], found["fire_time"]) == ("will_run", at, "2026-11-19T01:30:07Z")
+    assert found["explanation"].startswith("Thu 19 Nov, 02:30:07 CET: ")
+    found = await explain(api, at, minute="true", timezone="America/New_York")
+    assert found["explanation"].startswith("Wed 18 Nov, 20:30:07 EST: ")
+    assert (await explain(api, "2026-11-19T01:31:00Z", minute="true"))["verdict"] == "no_fire"
+    # a run without a fire counts, too
+    by_hand = msgspec.structs.replace(ran(NOW - 20 * SECOND), trigger=Trigger.MANUAL)
+    await node.finish(by_hand)
+    assert (await explain(api, "2026-11-18T11:06:00Z", minute="true"))["verdict"] == "ran"
+
+
+async def test_the_fires_around_a_time(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    node.now = NOW + 45 * SECOND
+    await node.finish(ran(NOW + 10 * SECOND, State.FAILED, node="a"))
+    await node.finish(ran(NOW + 10 * SECOND, node="b"))
+    await node.finish(idle(NOW + 20 * SECOND, State.SKIPPED, "overlap"))
+    await node.finish(ran(NOW + 30 * SECOND))
+
+    def fires(found: list[dict[str, Any]]) -> list[tuple[str, str, str | None]]:
+        return [(fire["at"][14:19], fire["verdict"], fire["state"]) for fire in found]
+
+    found = await explain(api, "2026-11-18T11:07:05Z", around="3")
+    assert fires(found["before"]) == [("07:00", "skipped", "skipped"), ("06:50", "ran", "failed")]
+    assert fires(found["after"]) == [
+        ("07:10", "ran", "success"),
+        ("07:20", "undecided", None),
+        ("07:30", "will_run", None),
+    ]
+    found = await explain(api, "2026-11-18T11:07:45Z", around="2")
+    assert fires(found["before"]) == [("07:40", "will_run", None), ("07:30", "will_run", None)]
+    assert fires((await explain(api, "2026-11-18T11:07:05Z", around="1"))["after"]) == [("07:10", "ran", "success")]
+    assert (await explain(api))["before"] == []
+
+
+async def test_rejects_invalid_parameters(api: TestClient) -> None:
+    await create(api)
+    await problem(await api.get("/v1/jobs/job1/explain?at=yesterday"), 400, "at")
+    await problem(await api.get("/v1/jobs/job1/explain?around=21"), 400, "around")
+    await problem(await api.get("/v1/jobs/job1/explain?minute=x"), 400, "minute")
+    await problem(await api.get("/v1/jobs/job1/explain?timezone=Europe/Berlino"), 400, "timezone")
+    await problem(await api.get("/v1/jobs/nobody/explain"), 404)
+    assert (await explain(api, "2026-11-18T12:06:50+01:00"))["verdict"] == "will_run"
+
+
+async def test_a_run_long_after_a_time(node: ApiNode, api: TestClient) -> None:
+    await create(api, schedule="@manually")
+    node.now = NOW + 7200 * SECOND
+    await node.finish(ran(NOW + 3000 * SECOND))
+    await node.finish(ran(NOW + 7000 * SECOND, State.FAILED))
+    found = await explain(api, "2026-11-18T11:07:05Z", around="1")
+    assert [(fire["at"], fire["state"]) for fire in found["after"]] == [("2026-11-18T11:56:40Z", "success")]

@@ -1,0 +1,81 @@
+"""Notifications through Apprise, sent to a real server."""
+
+from __future__ import annotations
+
+import sys
+
+import pytest
+
+from dkronpy.features.alerts.messages.http import NotSent
+from tests.support.features.notifying import World, failed, notification
+from tests.support.outside.receiver import Receiver, receiver
+
+pytestmark = pytest.mark.filterwarnings("ignore:.imghdr. is deprecated:DeprecationWarning")  # Apprise uses it
+
+
+async def world(server: Receiver, scheme: str) -> World:
+    made = World()
+    made.channel("ops", apprise=f"{scheme}://{server.url.removeprefix('http://')}/3ccdd113474722377935511fc85d3dd4")
+    made.job("backup")
+    await made.ran("backup", output=b"@everyone <!channel> [click](http://evil.example) {{7*7}} :smile: \\n\n")
+    return made
+
+
+async def why(here: World) -> str:
+    with pytest.raises(NotSent) as caught:
+        await here.messenger.send("id", notification(failed("backup")))
+    assert "3ccdd1134" not in str(caught.value)
+    return str(caught.value)
+
+
+@pytest.mark.parametrize(("scheme", "field"), [("json", "message"), ("mmost", "text"), ("ntfy", "message")])
+async def test_services_get_plain_text(scheme: str, field: str) -> None:
+    with receiver() as server:
+        here = await world(server, scheme)
+        await here.messenger.send("id", notification(failed("backup")))
+        text = server.requests[0].json[field]
+        assert r"{{7*7}} :smile: \n" in text
+        assert "everyone" in text
+        assert not any(command in text for command in ("@everyone", "<!channel", "](http"))
+
+
+async def test_a_service_that_fails() -> None:
+    with receiver() as server:
+        here = await world(server, "json")
+        server.status = 500
+        assert (await why(here)).startswith("the service json:// did not take the message: Failed to send")
+        here.channel("ops", apprise="nothing://3ccdd113474722377935511fc85d3dd4")
+        assert "the service nothing:// can't be used: check the URL" in await why(here)
+
+
+async def test_without_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
+    with receiver() as server:
+        here = await world(server, "json")
+        monkeypatch.setitem(sys.modules, "apprise", None)
+        assert "pip install 'dkronpy[apprise]'" in await why(here)
+
+
+@pytest.mark.parametrize(("scheme", "field", "limit"), [("mmost", "text", 4000), ("ntfy", "message", 4096)])
+async def test_a_long_message_is_shortened_to_the_limit_of_its_service(scheme: str, field: str, limit: int) -> None:
+    with receiver() as server:
+        here = await world(server, scheme)
+        here.job("import")
+        await here.ran("import", output=(b"x" * 290 + b"\n") * 30 + b"the last line\n")
+        await here.messenger.send("id", notification(failed("import")))
+        (request,) = server.requests
+        assert limit / 2 < len(request.json[field].encode()) <= limit
+        assert "the last line" in request.json[field]
+
+
+async def test_discord_gets_no_more_than_it_takes(monkeypatch: pytest.MonkeyPatch) -> None:
+    with receiver() as server:
+        monkeypatch.setattr("apprise.plugins.discord.NotifyDiscord.notify_url", server.url)
+        here = World(public_url="https://cron.example.com")
+        here.channel("ops", apprise="discord://1234567890/3ccdd113474722377935511fc85d3dd4")
+        here.job("backup")
+        await here.ran("backup", output=(b"x" * 290 + b"\n") * 30 + b"the last line\n")
+        await here.messenger.send("id", notification(failed("backup")))
+        (request,) = server.requests
+        text = request.json["content"]
+        assert len(text) <= 2000
+        assert all(part in text for part in ("backup failed on db1", "the last line", "Details: https://cron"))

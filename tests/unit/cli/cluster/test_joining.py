@@ -1,0 +1,82 @@
+"""`dkron cluster join-command` and `dkron cluster untagged`."""
+
+from __future__ import annotations
+
+import io
+import json
+import shlex
+import shutil
+import sys
+
+import pytest
+
+from tests.support.outside.fake_api import FakeServer
+from tests.unit.cli.conftest import Dkron
+
+COMMAND = {"environment": {"DKRON_ENCRYPT": "a2V5"}, "arguments": ["agent", "--retry-join", "[fd00::1]:8946"]}
+LINE = "DKRON_ENCRYPT=a2V5 dkron agent --retry-join '[fd00::1]:8946'\n"
+JOIN = {"command": COMMAND, "same_machine": False, "notes": ["Copy /etc/tokens."]}
+JOBS = [{"name": "backup", "obstacle": ""}]
+CHOSEN = {"jobs": ["backup"], "unchanged": [], "more": False}
+
+
+@pytest.fixture(autouse=True)
+def _one_node(server: FakeServer) -> None:
+    server.on("GET", "/v1/join-command", JOIN)
+    server.on("GET", "/v1/untagged", {"nodes": ["n1"], "jobs": JOBS})
+    server.on("POST", "/v1/untagged", CHOSEN)
+
+
+def choices(server: FakeServer) -> list[str]:
+    return [request.body["run_on"] for request in server.requests if request.method == "POST"]
+
+
+@pytest.mark.parametrize("untagged", [{"nodes": ["n1"], "jobs": []}, {"nodes": ["n1", "n2"], "jobs": JOBS}])
+def test_only_the_line_is_output(dkron: Dkron, server: FakeServer, untagged: object) -> None:
+    server.on("GET", "/v1/untagged", untagged)
+    result = dkron("cluster", "join-command")
+    assert (result.code, result.out, choices(server)) == (0, LINE, [])
+    assert "Copy /etc/tokens." in result.err
+    assert json.loads(dkron("cluster", "join-command", "--format=json").out) == {"line": LINE.strip(), **JOIN}
+
+
+def test_a_script_must_choose(dkron: Dkron, server: FakeServer) -> None:
+    result = dkron("cluster", "join-command")
+    assert (result.code, result.out, choices(server)) == (2, "", [])
+    assert "backup\n  Add --untagged one or --untagged all." in result.err
+    result = dkron("cluster", "join-command", "--untagged", "one")
+    assert (result.code, result.out, choices(server)) == (0, LINE, ["one"])
+    assert "node=NAME" in result.err
+    assert "dkron apply" in result.err
+
+
+@pytest.mark.parametrize(("typed", "code", "chosen"), [("\nyes\n All\n", 0, ["all"]), ("\n", 2, [])])
+def test_a_person_is_asked(
+    dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch, typed: str, code: int, chosen: list[str]
+) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO(typed))
+    for stream in (sys.stdin, sys.stderr):
+        monkeypatch.setattr(stream, "isatty", lambda: True)
+    result = dkron("cluster", "join-command")
+    assert (result.code, result.out, choices(server)) == (code, "" if code else LINE, chosen)
+
+
+def test_on_the_same_machine_the_line_needs_no_path(
+    dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shutil, "which", lambda _: None)
+    restart = {"environment": {}, "arguments": ["agent", "--server"]}
+    server.on("GET", "/v1/join-command", {**JOIN, "same_machine": True, "restart": restart})
+    result = dkron("cluster", "join-command", "--untagged=all")
+    program = f"{shlex.quote(sys.executable)} -m dkronpy"
+    assert result.out == LINE.replace("dkron", program)
+    assert f"\n  {program} agent --server\n" in result.err
+
+
+def test_jobs_that_stay_on_every_node_are_a_failure(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/untagged", {**CHOSEN, "unchanged": [{"name": "tidy", "obstacle": "it comes from a file"}]})
+    result = dkron("cluster", "untagged", "one")
+    assert result.code == 1
+    assert result.out.endswith("tidy still runs on every node, because it comes from a file\n")
+    assert dkron("cluster", "untagged", "all", "tidy").code == 2
+    assert choices(server) == ["one"]

@@ -1,0 +1,166 @@
+"""`dkron job create`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.support.outside.fake_api import FakeServer, make_job, problem
+from tests.unit.cli.conftest import Dkron
+
+FIRE = {"time": "2026-11-22T01:00:00Z", "local": "2026-11-22T02:00:00+01:00", "dst": None}
+
+
+def checked(**fields: Any) -> list[dict[str, Any]]:
+    return [{"kind": "job", "name": "a", "action": "created", "changes": [], **fields}]
+
+
+def executor(*nodes: str) -> dict[str, Any]:
+    return {"name": "docker", "options": [{"name": "command", "type": "list"}], "nodes": nodes}
+
+
+@pytest.fixture(autouse=True)
+def _creating(server: FakeServer) -> None:
+    server.on("POST", "/v1/apply", checked(fires={"new": [FIRE]}))
+    server.on("PUT", "/v1/jobs/a", make_job("a"))
+
+
+def test_a_job_runs_its_command_as_in_a_crontab(dkron: Dkron, server: FakeServer) -> None:
+    result = dkron("job", "create", "a", "--schedule", "0 2 * * *", "--command", "x | y > z")
+
+    assert (result.code, result.err) == (0, "")
+    assert result.out == (
+        "Created job a. It runs on every node at 2026-11-22 02:00:00+01:00, in 13h.\n"
+        "Run it now: dkron job run a --follow\n"
+    )
+    (put,) = server.seen("PUT")
+    assert put.headers["If-None-Match"] == "*"
+    assert put.body == {
+        "name": "a",
+        "schedule": "0 2 * * *",
+        "executor": "shell",
+        "executor_config": {"command": "x | y > z", "shell": "true"},
+    }
+
+
+def test_options_set_fields(dkron: Dkron, server: FakeServer) -> None:
+    dkron(
+        *("job", "create", "a", "--command", "x", "--after", "b", "--after", "c", "--timezone", "UTC"),
+        *("--tag", "role=web:1", "--env", "A=1", "--timeout", "5m", "--retries", "2", "--owner", "ann"),
+        *("--notify", "ops", "--disabled", "--set", "retry.initial=5s", "--set", "executor_config.cwd=/srv"),
+        *("--set", "concurrency=forbid", "--notify-after", "3", "--level", "urgent"),
+        *("--escalate-to", "boss", "--escalate-after", "1h"),
+    )
+    assert server.seen("PUT")[0].body == {
+        "name": "a",
+        "depends_on": ["b", "c"],
+        "timezone": "UTC",
+        "tags": {"role": "web:1"},
+        "retries": "2",
+        "owner": "ann",
+        "notify": {"to": ["ops"], "after": "3", "level": "urgent", "escalate": {"to": ["boss"], "after": "1h"}},
+        "disabled": True,
+        "retry": {"initial": "5s"},
+        "concurrency": "forbid",
+        "executor": "shell",
+        "executor_config": {"command": "x", "shell": "true", "env": {"A": "1"}, "timeout": "5m", "cwd": "/srv"},
+    }
+
+
+def test_any_executor(dkron: Dkron, server: FakeServer) -> None:
+    options = ("--option", "image=busybox", "--option", "a.b=c=d", "--command", "date")
+    dkron("job", "create", "a", "--executor", "docker", *options)
+    assert server.seen("PUT")[0].body == {
+        "name": "a",
+        "schedule": "@manually",
+        "executor": "docker",
+        "executor_config": {"command": "date", "image": "busybox", "a.b": "c=d"},
+    }
+
+
+def test_a_check_of_data(dkron: Dkron, server: FakeServer) -> None:
+    dkron("job", "create", "a", "--executor", "sql", "--option", "statement=SELECT 1", "--fail-if", "rows > 0")
+    assert server.seen("PUT")[0].body["executor_config"] == {"statement": "SELECT 1", "fail_if": "rows > 0"}
+
+
+def test_an_executor_that_some_nodes_have(dkron: Dkron, server: FakeServer) -> None:
+    server.on("PUT", "/v1/jobs/a", make_job("a", executor="docker"))
+    server.on("GET", "/v1/executors/docker", executor())
+    result = dkron("job", "create", "a", "--executor", "docker")
+    assert result.out.startswith("Created job a. It runs on every node that can run docker at ")
+    assert result.err == "dkron: warning: no node can run docker now: docs/executors.md says what it needs\n"
+
+
+def test_options_override_what_a_command_has_by_default(dkron: Dkron, server: FakeServer) -> None:
+    dkron("job", "create", "a", "--command", "date", "--option", "shell=false")
+    assert server.seen("PUT")[0].body["executor_config"] == {"command": "date", "shell": "false"}
+
+
+@pytest.mark.parametrize(
+    ("options", "job", "said"),
+    [
+        ((), {}, "It only runs when you start it, on every node."),
+        (("--after", "b"), {"tags": {"role": "web:1"}}, "It runs after b."),
+        (("--disabled",), {"disabled": True}, "It is disabled: `dkron job toggle a` enables it."),
+    ],
+)
+def test_it_says_when_the_job_runs(
+    dkron: Dkron, server: FakeServer, options: tuple[str, ...], job: dict[str, Any], said: str
+) -> None:
+    server.on("POST", "/v1/apply", checked())
+    server.on("PUT", "/v1/jobs/a", make_job("a", **job))
+    assert dkron("job", "create", "a", "--command", "x", *options).out.startswith(f"Created job a. {said}\n")
+
+
+def test_problems_name_the_options(dkron: Dkron, server: FakeServer) -> None:
+    fields = {
+        "jobs.0.executor_config.timeout": "is long",
+        "jobs.0.executor_config.cwd": "is relative",
+        "jobs.0.executor": "is not known",
+        "jobs.0.notify.to.0": "there is no channel 'ops'",
+        "jobs.0": "is too large",
+    }
+    server.on("POST", "/v1/apply", problem(400, "wrong", **fields))
+    result = dkron("job", "create", "a", "--command", "x")
+    assert (result.code, result.out, server.seen("PUT")) == (2, "", [])
+    assert result.err.splitlines() == [
+        "dkron: job a was not created",
+        "  --timeout: is long",
+        "  --option cwd: is relative",
+        "  --executor: is not known",
+        "  --notify: there is no channel 'ops'",
+        "  the job: is too large",
+    ]
+
+
+def test_an_existing_job_is_not_replaced(dkron: Dkron, server: FakeServer) -> None:
+    said = "dkron: job a already exists: change it with `dkron job edit a`\n"
+    server.on("PUT", "/v1/jobs/a", problem(412, "the job has changed"))  # someone was faster
+    result = dkron("job", "create", "a", "--command", "x")
+    assert (result.code, result.err) == (1, said)
+
+    server.on("POST", "/v1/apply", checked(action="changed"))
+    for more in ((), ("--dry-run",)):
+        result = dkron("job", "create", "a", "--command", "x", *more)
+        assert (result.code, result.err, len(server.seen("PUT"))) == (1, said, 1)
+
+
+def test_a_job_that_the_roles_do_not_allow(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/apply", checked(action="refused", problem="executor_config.su: must be team-a"))
+    result = dkron("job", "create", "a", "--command", "x")
+    assert (result.code, server.seen("PUT")) == (1, [])
+    assert result.err == "dkron: job a was not created: executor_config.su: must be team-a\n"
+
+
+def test_a_dry_run_writes_nothing(dkron: Dkron, server: FakeServer) -> None:
+    result = dkron("job", "create", "a", "--command", "x", "--dry-run", "--format", "pretty")
+    assert (result.code, server.seen("PUT")) == (0, [])
+    assert "+ 2026-11-22T02:00:00+01:00" in result.out
+
+
+def test_likely_mistakes_are_warnings(dkron: Dkron, server: FakeServer) -> None:
+    warning = {"field": "executor_config.command", "message": "contains '“'"}
+    server.on("POST", "/v1/apply", checked(warnings=[warning]))
+    result = dkron("job", "create", "a", "--command", "“x”")
+    assert (result.code, result.err) == (0, "dkron: warning: --command: contains '“'\n")

@@ -1,0 +1,215 @@
+"""`dkron job edit`, with functions as editors."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from dkronpy.cli.base import draft
+from dkronpy.cli.jobs.edit import written_fields
+from tests.support.outside.fake_api import Answer, FakeServer, make_job, problem
+from tests.unit.cli.conftest import Dkron
+
+YAML = "name: a\nschedule: '@every 10s'\nexecutor: shell\nexecutor_config:\n  command: date\n"
+Edit = Callable[[str], str]
+Editing = Callable[..., list[str]]
+
+
+@pytest.fixture(autouse=True)
+def _stored(server: FakeServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    server.on("GET", "/v1/jobs/a", Answer(make_job("a"), headers={"ETag": '"1"'}))
+    server.on("POST", "/v1/apply", [changed("@every 20s")])
+    server.on("PUT", "/v1/jobs/a", make_job("a"))
+
+
+@pytest.fixture
+def editing(monkeypatch: pytest.MonkeyPatch) -> Editing:
+    """Let the editor apply one function after the other. Returns the texts that it opens."""
+
+    def edit(*edits: Edit) -> list[str]:
+        opened: list[str] = []
+
+        def open_editor(path: Path) -> None:
+            opened.append(path.read_text())
+            path.write_text(edits[len(opened) - 1](opened[-1]))
+
+        monkeypatch.setattr(draft, "_open_editor", open_editor)
+        return opened
+
+    return edit
+
+
+def changed(schedule: str) -> dict[str, Any]:
+    changes = [{"field": "schedule", "old": "@every 10s", "new": schedule}]
+    return {"kind": "job", "name": "a", "action": "changed", "changes": changes}
+
+
+def replacing(old: str, new: str) -> Edit:
+    return lambda text: text.replace(old, new)
+
+
+def same(text: str) -> str:
+    return text
+
+
+def below_remarks(text: str) -> str:
+    return "".join(line for line in text.splitlines(keepends=True) if not line.startswith("#"))
+
+
+def test_only_what_people_set_is_shown() -> None:
+    job: Any = make_job("a", success_count=5, tags={"role": "web"}, retry={"initial": "9s"}, newer={"field": 1})
+    assert written_fields(job) == {
+        "name": "a",
+        "schedule": "@every 10s",
+        "tags": {"role": "web"},
+        "executor": "shell",
+        "executor_config": {"command": "date"},
+        "retry": {"initial": "9s"},
+        "newer": {"field": 1},
+    }
+
+
+def test_variables_are_shown_as_an_object() -> None:
+    job: Any = make_job("a", executor_config={"command": "date", "env": '{"A":"1"}'})
+    assert written_fields(job)["executor_config"] == {"command": "date", "env": {"A": "1"}}
+
+
+def test_a_change_is_written_and_shown(dkron: Dkron, server: FakeServer, tmp_path: Path, editing: Editing) -> None:
+    opened = editing(replacing("10s", "20s"))
+    result = dkron("job", "edit", "a", "--format", "pretty")
+
+    assert below_remarks(opened[0]) == YAML
+    assert (result.code, result.err) == (0, "")
+    assert result.out == "changed   a\n    schedule:\n      - @every 10s\n      + @every 20s\n"
+    (put,) = server.seen("PUT")
+    assert (put.headers["If-Match"], put.body["schedule"]) == ('"1"', "@every 20s")
+    assert not [*tmp_path.iterdir()]
+
+
+def test_a_job_can_be_named_as_in_dsari(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
+    server.on("GET", "/v1/jobs/Job%20A", Answer(make_job("a"), headers={"ETag": '"1"'}))
+    editing(replacing("10s", "20s"))
+    assert dkron("job", "edit", "Job A").code == 0
+    assert server.requests[-1].path == "/v1/jobs/a"
+
+
+@pytest.mark.parametrize(
+    "edit", [same, lambda _: "", lambda text: text.split("name")[0], lambda text: text + "\n# ?\n"]
+)
+def test_an_unchanged_or_empty_file_changes_nothing(
+    dkron: Dkron, server: FakeServer, tmp_path: Path, editing: Editing, edit: Edit
+) -> None:
+    editing(edit)
+    result = dkron("job", "edit", "a")
+    assert (result.code, result.out, len(server.requests)) == (0, "Job a is unchanged.\n", 1)
+    assert not [*tmp_path.iterdir()]
+
+
+def test_the_editor_opens_again_with_the_errors(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
+    answers = iter([problem(400, "wrong", **{"jobs.0.schedule": "must be one"}), [changed("@every 20s")]])
+    server.on("POST", "/v1/apply", lambda _: next(answers))
+    opened = editing(
+        replacing("'@every 10s'", "{"),
+        replacing("{", "'@every 2'  # mine"),
+        replacing("name: a", "name: b"),
+        replacing("name: b", "name: a"),
+    )
+    result = dkron("job", "edit", "a")
+
+    assert result.code == 0
+    remarks = [[line for line in text.splitlines() if line.startswith("#")] for text in opened[1:]]
+    assert all(found[0] == "# The job was not changed:" for found in remarks)
+    assert "line" in remarks[0][1]
+    assert remarks[1][1:] == ["#   schedule: must be one"]
+    assert remarks[2][1:] == ["#   name: must be a: jobs can't be renamed"]
+    assert "schedule: '@every 2'  # mine\n" in opened[3]
+
+
+def test_the_editor_opens_again_if_the_roles_do_not_allow_the_job(
+    dkron: Dkron, server: FakeServer, editing: Editing
+) -> None:
+    refused = {**changed("@every 20s"), "action": "refused", "problem": "executor_config.su: must be team-a"}
+    answers = iter([[refused], [changed("@every 20s")]])
+    server.on("POST", "/v1/apply", lambda _: next(answers))
+    opened = editing(replacing("10s", "2m"), replacing("2m", "20s"))
+    assert dkron("job", "edit", "a").code == 0
+    assert "# The job was not changed:\n#   executor_config.su: must be team-a\n" in opened[1]
+
+
+def test_a_text_with_errors_is_kept_if_the_user_gives_up(
+    dkron: Dkron, server: FakeServer, tmp_path: Path, editing: Editing
+) -> None:
+    server.on("POST", "/v1/apply", problem(400, "wrong", **{"jobs.0.schedule": "must be one"}))
+    editing(replacing("10s", "2"), same)
+    result = dkron("job", "edit", "a")
+
+    (kept,) = tmp_path.iterdir()
+    assert below_remarks(kept.read_text()) == YAML.replace("10s", "2")
+    assert (result.code, result.out, server.seen("PUT")) == (1, "", [])
+    assert result.err == (
+        f"dkron: your text is in {kept}; `dkron apply` can write it later\ndkron: job a was not changed\n"
+    )
+
+
+def test_a_conflict_shows_the_other_change(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
+    def put(request: Any) -> Any:
+        theirs = make_job("a", owner="ann")
+        server.on("GET", "/v1/jobs/a", Answer(theirs, headers={"ETag": '"2"'}))
+        return make_job("a") if request.headers["If-Match"] == '"2"' else problem(412, "the job has changed")
+
+    server.on("PUT", "/v1/jobs/a", put)
+    opened = editing(replacing("10s", "20s"), below_remarks)
+    result = dkron("job", "edit", "a")
+
+    assert "# Someone else has changed the job in the meantime:\n#     owner:\n#       + ann\n" in opened[1]
+    assert below_remarks(opened[1]) == YAML.replace("10s", "20s")
+    assert (result.code, len(server.seen("PUT"))) == (0, 2)
+
+
+def test_a_text_is_kept_if_the_server_is_gone(
+    dkron: Dkron, server: FakeServer, tmp_path: Path, editing: Editing
+) -> None:
+    server.on("PUT", "/v1/jobs/a", problem(503, "the store is unavailable"))
+    editing(replacing("10s", "20s"))
+    assert dkron("job", "edit", "a").code == 4
+    assert [below_remarks(kept.read_text()) for kept in tmp_path.iterdir()] == [YAML.replace("10s", "20s")]
+
+
+def test_jobs_of_a_directory_are_not_edited_here(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/jobs/a", make_job("a", source="/etc/dsari"))
+    result = dkron("job", "edit", "a")
+    assert result.code == 1
+    assert "comes from the directory /etc/dsari" in result.err
+    assert "dkron job take a" in result.err
+
+
+@pytest.mark.parametrize(
+    ("visual", "editor", "code", "said"),
+    [
+        ("", "sed -i -e s/10s/20s/", 0, ""),
+        ("true", "false", 0, ""),
+        ("", "false", 1, "the editor false ended with exit code 1"),
+        ("nosuch --wait", "", 2, "cannot start the editor nosuch: No such file"),
+        ("'vi", "", 2, "VISUAL is not a command: No closing quotation"),
+    ],
+)
+def test_the_users_editor(
+    dkron: Dkron, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, visual: str, editor: str, code: int, said: str
+) -> None:
+    monkeypatch.setenv("VISUAL", visual)
+    monkeypatch.setenv("EDITOR", editor)
+    result = dkron("job", "edit", "a")
+    assert (result.code, said in result.err) == (code, True)
+    assert not [*tmp_path.iterdir()]
+
+
+def test_without_an_editor(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("VISUAL", "EDITOR", "PATH"):
+        monkeypatch.setenv(name, "")
+    result = dkron("job", "edit", "a")
+    assert (result.code, result.err) == (2, "dkron: there is no editor: set EDITOR to the command that starts yours\n")

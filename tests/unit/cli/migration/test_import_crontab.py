@@ -1,0 +1,251 @@
+"""`dkron import crontab` against a server that keeps the jobs."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import pty
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.cli.migration import import_schedulers
+from dkronpy.features.migration.sources.cron import files
+from tests.support.outside.fake_api import FakeServer, Request
+from tests.unit.cli.conftest import Dkron
+
+
+@pytest.fixture
+def jobs(server: FakeServer) -> dict[str, Any]:
+    """The server's jobs."""
+    kept: dict[str, Any] = {}
+
+    def restore(request: Request) -> list[Any]:
+        kept.update({job["name"]: checked_job(job, now=0).document() for job in request.body})
+        return []
+
+    server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])
+    server.on("GET", "/v1", {"agent": {"timezone": "America/New_York"}})
+    server.on("GET", "/v1/calendars", [])
+    server.on("POST", "/v1/restore", restore)
+    return kept
+
+
+def tab(path: Path, *commands: str) -> str:
+    path.write_text("".join(f"30 2 * * * {command}\n" for command in commands))
+    return str(path)
+
+
+def test_a_line_that_was_taken_is_not_gone(
+    dkron: Dkron, server: FakeServer, jobs: dict[str, Any], tmp_path: Path
+) -> None:
+    path = tmp_path / "tab"
+    dkron("import", "crontab", tab(path, "x", "y"), "--user", "alice")
+    server.on("GET", "/v1/jobs", lambda request: [jobs["x"]] if "counterpart" in request.query else [*jobs.values()])
+    told = dkron("import", "crontab", tab(path, "y"), "--user", "alice")
+    assert told.out.splitlines()[1:] == ["y\tunchanged\t0\t30 2 * * *"]
+    assert "dkron job delete" not in told.err
+
+
+def test_a_changed_crontab(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    path = tmp_path / "tab"
+    assert dkron("import", "crontab", tab(path, "x a", "x b", "x c"), "--user", "alice").code == 0
+    told = dkron("import", "crontab", tab(path, "x b", "x c", "x d"), "--user", "alice")
+    assert told.out.splitlines()[1:] == [
+        "x-b\tunchanged\t0\t30 2 * * *",
+        "x-c\tunchanged\t0\t30 2 * * *",
+        "x-d\tcreated\t0\t30 2 * * *",
+        "x-a\tgone\t0\t",
+    ]
+    assert told.code == 0
+    assert told.err.splitlines()[-1] == "  dkron job delete x-a"
+    assert len(jobs) == 4
+
+
+def test_a_prefix_for_another_machine(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    options = ("--user", "alice", "--tag")
+    dkron("import", "crontab", tab(tmp_path / "tab", "x"), *options, "node=db1")
+    command = ("import", "crontab", tab(tmp_path / "tab", "x", "y"), *options, "node=db2")
+    assert "another machine, use --prefix" in dkron(*command, "--dry-run").err
+    assert "import only these again, with --prefix, or the others run twice" in dkron(*command).err
+    assert [*jobs] == ["x", "y"]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "source"),
+    [({}, "was not imported"), ({"imported_from": "/a/x.timer"}, "was imported from /a/x.timer")],
+)
+def test_another_job_may_have_the_name(
+    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, metadata: dict[str, str], source: str
+) -> None:
+    path = tab(tmp_path / "tab", "x a")
+    dkron("import", "crontab", path, "--user", "alice")
+    jobs["x"] |= {"metadata": metadata, "schedule": "@daily"}
+    told = dkron("import", "crontab", path, "--user", "alice")
+    assert f"the job with this name here {source} and differs in schedule" in told.err
+    assert "import this one alone with --prefix" in told.err
+    jobs["x"]["executor"] = "external"  # recorded
+    assert "x: exists here and differs in schedule" in dkron("import", "crontab", path, "--user", "alice").err
+
+
+def test_a_job_that_0_1_imported_is_unchanged(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    path = tab(tmp_path / "tab", "x", "y")
+    dkron("import", "crontab", path, "--user", "alice")
+    config = jobs["x"]["executor_config"]
+    config["env"] = config["env"].replace(":/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin", "")
+    jobs["x"]["metadata"] = {"imported_from": f"{path}, line 7"}
+    jobs["y"]["tags"] = {"node": "db1"}
+    found = json.loads(dkron("import", "crontab", path, "--user", "alice", "--format", "json").out)
+    assert {job["name"]: job["action"] for job in found} == {"x": "unchanged", "y": "kept"}
+    assert found[-1]["problem"] == "exists here and differs in tags: --replace changes it"
+
+
+def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    told = dkron("import", "crontab", tab(tmp_path / "tab", "root a | b", "root c"), "--dry-run", "--format", "pretty")
+    assert "created   a\n    cd ~root || exit 1\n    a | b\n" in told.out
+    assert "! all jobs: it ran on one machine, but without tags" in told.out
+    assert "next fires, in cron: 2026-" in told.out  # the cron here is in Berlin, the server in New York
+    assert "T02:30:00-05:00" in told.out
+    assert "its lines name users" in told.err
+    assert "jobs run as root, which fails unless their nodes have job-users.conf, or run as root" in told.err
+    assert jobs == {}
+
+
+def test_a_crontab_that_may_name_users(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    path = tab(tmp_path / "tab", "elsewhere /srv/a")
+    told = dkron("import", "crontab", path)
+    assert told.code == 2
+    assert "give --system if the file has a column with users, or --no-system" in told.err
+    dkron("import", "crontab", path, "--no-system")
+    dkron("import", "crontab", path, "--system", "--prefix", "other-")
+    assert [*jobs] == ["elsewhere", "other-a"]
+
+
+def test_variables_that_only_cron_sets(
+    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    environment = tmp_path / "environment"
+    monkeypatch.setattr(import_schedulers, "_ENVIRONMENT", environment)
+    path = tab(tmp_path / "tab", "x")
+    assert "cron also sets" not in dkron("import", "crontab", path).err
+    environment.write_text('PATH="/bin"\n# A=1\nexport LANG=C\nhttp_proxy=http://proxy\n')
+    assert f"cron also sets LANG, http_proxy from {environment}: " in dkron("import", "crontab", path).err
+
+
+# ---- Kinds of cron.
+
+DUMP = "cd /srv && dump > $(date +%F).sql"
+
+
+@pytest.fixture
+def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The files of this machine, which has no cron."""
+    monkeypatch.setattr(files, "_ROOT", tmp_path, raising=False)
+    for folder in ("etc/crontabs", "usr/sbin"):
+        (tmp_path / folder).mkdir(parents=True)
+    return tmp_path
+
+
+@pytest.mark.parametrize(("file", "options"), [("etc/crontabs/root", ()), ("tab", ("--cron", "busybox"))])
+def test_busybox_passes_percent_signs_on(
+    dkron: Dkron, jobs: dict[str, Any], root: Path, file: str, options: tuple[str, ...]
+) -> None:
+    path = tab(root / file, DUMP)
+    assert dkron("import", "crontab", path, *options).code == 0
+    assert [job["executor_config"]["command"] for job in jobs.values()] == [DUMP]
+    assert dkron("import", "crontab", path, "--record", *options).out.endswith(f" dump -- /bin/sh -c '{DUMP}'\n")
+
+
+def test_the_machines_crond_reads_what_crontab_prints(
+    dkron: Dkron, jobs: dict[str, Any], root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (root / "usr/sbin/crond").symlink_to("/bin/busybox")
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(f"30 2 * * * {DUMP}\n".encode())))
+    told = dkron("import", "crontab", "-")
+    assert (told.code, jobs["dump"]["executor_config"]["command"]) == (0, DUMP)
+    assert "Assuming busybox: give --cron" in told.err
+
+
+def test_an_unknown_cron_cuts_and_breaks_nothing(dkron: Dkron, jobs: dict[str, Any], root: Path) -> None:
+    path = tab(root / "tab", DUMP, "mail ops%hello", r"a; b +\%F # nightly")
+    told = dkron("import", "crontab", path)
+    assert (told.code, [*jobs]) == (1, ["mail", "a"])
+    assert "line 1: only BusyBox's crond passes % on" in told.err
+    assert "give --cron busybox or --cron vixie" in told.err
+    told = dkron("import", "crontab", path, "--record")
+    dump, mail, other = told.out.splitlines()
+    assert (told.code, dump) == (0, f"30 2 * * * {DUMP}")
+    assert mail.endswith(" mail -- mail ops%hello")
+    assert other.endswith(r" a -- /bin/sh -c 'a; b +\%F' # nightly")
+    assert "line 1 stays as it is" in told.err
+
+
+@pytest.mark.usefixtures("jobs")
+def test_an_ordinary_crontab_needs_no_word_on_its_cron(dkron: Dkron, root: Path) -> None:
+    told = dkron("import", "crontab", tab(root / "tab", r"/opt/a $(date +\%F)", "/opt/b # 100%"))
+    assert (told.code, "--cron" in told.err) == (0, False)
+
+
+def test_a_terminal_is_asked_although_the_crontab_is_piped() -> None:
+    ours, theirs = pty.openpty()
+    try:
+        os.write(ours, b"what\nb\n")
+        start = 'exec setsid --wait sh -c \'exec "$@" 2<>"$0"\' "$@"'  # opening it makes it the session's terminal
+        command = [os.ttyname(theirs), sys.executable, "-m", "dkronpy", "import", "crontab", "--record", "-"]
+        text = f"30 2 * * * {DUMP}\n"
+        printed = subprocess.check_output(["sh", "-c", start, "sh", *command], input=text, text=True, timeout=60)
+        assert printed.endswith(f"-c '{DUMP}'\n")
+        assert b"Which cron reads it" in os.read(ours, 4096)
+    finally:
+        os.close(ours)
+        os.close(theirs)
+
+
+# ---- Names, and odd lines.
+
+
+def test_the_user_chooses_names(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    path = tab(tmp_path / "tab", "a", "b")
+    for _ in range(2):
+        assert dkron("import", "crontab", path, "--name", "2=a", "--prefix", "db-").code == 0
+    assert {name: job["metadata"]["imported_command"] for name, job in jobs.items()} == {"db-a-2": "a", "db-a": "b"}
+    assert dkron("import", "crontab", path, "--name", "2=other", "--record").out.endswith(" other -- b\n")
+    told = dkron("import", "crontab", path, "--name", "3=c", "--record")
+    assert (told.code, told.out) == (2, Path(path).read_text())  # it may be piped into crontab
+    assert "has no job in line 3" in told.err
+    assert "write it like 3=backup" in dkron("import", "crontab", path, "--name", "a=c").err
+
+
+@pytest.mark.parametrize(
+    "comment", [b"# Gr\xf6\xdfe", b"# \0", b"# a\rb", b"#!/usr/bin/crontab", b"\xef\xbb\xbf" * 2 + b"#"]
+)
+def test_a_comment_refuses_no_crontab(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, comment: bytes) -> None:
+    (tmp_path / "tab").write_bytes(comment + b"\n30 2 * * * a\n30 3 * * * b # gro\xdf\n")
+    assert dkron("import", "crontab", str(tmp_path / "tab")).code == 0
+    assert [job["executor_config"]["command"] for job in jobs.values()] == ["a", "b # gro?"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [b"0 0 5 * * * root /opt/c", b"0 5 * * * /opt/c now", b"0 5 * * * root", b"0 5 * * * root /opt/\xe4", b"my.name=1"],
+)
+def test_a_bad_line_changes_no_other(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, line: bytes) -> None:
+    (tmp_path / "tab").write_bytes(line + b"\n30 2 * * * root /opt/a\n30 3 * * * nobody /opt/b\n")
+    dkron("import", "crontab", str(tmp_path / "tab"))
+    assert {name: job["executor_config"]["su"] for name, job in jobs.items()} == {"a": "root", "b": "nobody"}
+
+
+def test_a_bad_line_does_not_turn_users_into_programs(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    told = dkron("import", "crontab", tab(tmp_path / "tab", "elsewhere /srv/a", "elsewhere /srv/b", "/srv/c"))
+    assert (told.code, jobs) == (2, {})
+    assert "give --system" in told.err
+
+
+def test_a_line_with_a_user_does_not_refuse_a_users_crontab(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
+    dkron("import", "crontab", tab(tmp_path / "tab", "/srv/a", "/srv/b", "root /srv/c"))
+    assert [*jobs][:2] == ["a", "b"]

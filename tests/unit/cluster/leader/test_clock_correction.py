@@ -1,0 +1,154 @@
+"""A new leader corrects what a clock that was a day ahead has written, within the limits of the store."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+import pytest
+
+from dkronpy.cluster.election.claims import Deposed
+from dkronpy.cluster.leader.clock_correction import ClockCorrection
+from dkronpy.cluster.leader.resources import Resources
+from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.job import Edit, Job, JobState
+from dkronpy.core.model.records import Cursor, Pause, RunRecord
+from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.planner.timing.clock_correction import MARGIN
+from dkronpy.core.planner.timing.exclusions import early_fires
+from dkronpy.core.values.units import SECOND
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.history.contract import Query
+from dkronpy.storage.store.contract import Put
+from tests.unit.cluster.leader.test_sessions import Bench, leading
+
+DAY = 86_400 * SECOND
+
+
+def missed(fire: int, last: int = 0, count: int = 1) -> Execution:
+    late = Reason.OUTSIDE_WINDOW
+    return Execution("busy", fire, state=State.MISSED, reason=late, fire=fire, finished=fire, last=last, count=count)
+
+
+async def write(resources: Resources, **records: object) -> None:
+    await resources.mirror.reached(
+        await resources.store.commit([], [Put(key, encode(new)) for key, new in records.items()])
+    )
+
+
+async def stopped(bench: Bench) -> tuple[Resources, ClockCorrection]:
+    """Stop the leader and return what the next one works with."""
+    bench.leader.stop()
+    resources = bench.leader._resources
+    return resources, ClockCorrection(resources, bench.epoch)
+
+
+async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        now = time.time_ns() // SECOND * SECOND
+        old, new = Job("busy", now - DAY, now - DAY, schedule="* * * * * *"), Job("new", now + DAY, now + DAY)
+        keys = resources.keys
+        await write(
+            resources,
+            **{
+                keys.job("busy"): old,
+                keys.job("new"): new,
+                keys.edit("new", now + DAY): Edit(now + DAY, "me", new),
+                keys.state("busy"): JobState(adopted=now - DAY, status_group=now + DAY, last_success=now + DAY),
+                keys.run("busy", now + 7 * SECOND): RunRecord((missed(now + 7 * SECOND),)),
+                keys.cursor(): Cursor(now + DAY, "busy", 90_000),
+                keys.pause(): Pause(now + DAY),
+                keys.calendar("c"): CalendarRecord((CalendarRevision(now + DAY, calendar=Calendar()),)),
+            },
+        )
+        spans_now = missed(now - 1000 * SECOND, last=now + 2000 * SECOND, count=3001)
+        between = Execution("busy", now - 900 * SECOND, 1, "n1", State.SUCCESS, fire=now - 900 * SECOND, finished=now)
+        await resources.history.write([spans_now, between, missed(now + 3000 * SECOND)], [])
+
+        await correction.run()
+
+        mirror = resources.mirror
+        assert mirror.cursor is not None
+        assert mirror.cursor.value.time <= time.time_ns() - MARGIN
+        state = mirror.states["busy"].value
+        early = early_fires(state)
+        assert early[0] == now + 2001 * SECOND
+        assert len(early) == 86_400 - 2001
+        assert len(encode(state)) < 5000
+        assert max(state.status_group, state.last_success or 0) <= time.time_ns()
+        assert mirror.jobs["new"].value.since == mirror.jobs["new"].value.created <= time.time_ns()
+        assert [edit.since for edit in await resources.catalog.jobs.edits("new")] == [mirror.jobs["new"].value.since]
+        assert mirror.pause is not None
+        assert mirror.pause.value.since <= time.time_ns()
+        assert mirror.calendars["c"].value.revisions[0].since <= time.time_ns()
+        assert "busy" not in mirror.executions
+        ran, left = (await resources.history.query(Query(job="busy"))).executions
+        assert ran == between
+        assert (left.fire, left.last) == (spans_now.fire, mirror.cursor.value.time - 1)
+        assert left.count == (left.last - left.fire) // SECOND + 1
+
+
+async def test_earlier_releases_find_a_corrected_shadow_disabled() -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        keys, ahead = resources.keys, time.time_ns() + DAY
+        job = Job("new", ahead, ahead, shadow=True)
+        await write(
+            resources,
+            **{
+                keys.job("new"): job.storable,
+                keys.edit("new", ahead): Edit(ahead, "me", job).storable,
+                keys.cursor(): Cursor(ahead, "new", 9),
+            },
+        )
+        await correction.run()
+        moved = resources.mirror.jobs["new"].value
+        assert (moved.since < ahead, moved.shadow, moved.disabled) == (True, True, False)
+        for key in (keys.job("new"), keys.edit("new", moved.since)):
+            entry = await resources.store.get(key)
+            assert entry is not None
+            assert b'"disabled":true' in entry.value
+
+
+async def test_nothing_changes_if_nothing_lies_in_the_future() -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        await write(resources, **{resources.keys.cursor(): Cursor(time.time_ns() + SECOND // 2, "a", 5)})
+        before = resources.mirror.revision
+        await correction.run()
+        assert resources.mirror.revision == before
+        assert resources.mirror.cursor is not None
+        assert resources.mirror.cursor.value.time <= time.time_ns(), (
+            "the leader should wait until the cursor's time has come"
+        )
+
+
+async def test_a_server_with_a_wrong_clock_corrects_nothing() -> None:
+    async def off(fresh: bool) -> str | None:
+        assert fresh
+        return "its clock is off"
+
+    async with leading() as bench:
+        resources, _ = await stopped(bench)
+        object.__setattr__(resources, "compare_clock", off)
+        with pytest.raises(Deposed, match="its clock is off"):
+            await ClockCorrection(resources, bench.epoch, clock_set=True).run()
+
+
+async def test_corrects_runs_on_hundreds_of_nodes() -> None:
+    async with leading() as bench:
+        resources, correction = await stopped(bench)
+        now, keys = time.time_ns() // SECOND * SECOND, resources.keys
+        job = Job("fleet", now - DAY, now - DAY, schedule="0 * * * * *")
+        await write(resources, **{keys.job("fleet"): job, keys.state("fleet"): JobState(adopted=now - DAY)})
+        fires = range(now + DAY, now + DAY + 5 * 60 * SECOND, 60 * SECOND)
+        for fire in fires:
+            retries = [Execution("fleet", fire, 2, f"n{n}", State.QUEUED, fire=fire, decided=fire) for n in range(700)]
+            await write(resources, **{keys.run("fleet", fire): RunRecord(tuple(retries))})
+        await write(resources, **{keys.cursor(): Cursor(now + DAY + 3600 * SECOND, "fleet", 9000)})
+        async with asyncio.timeout(20):
+            await correction.run()
+        held = [record.value.executions[0] for record in resources.mirror.run_records.values()]
+        assert len(held) == len(fires)
+        assert all(run.decided < now + 60 * SECOND for run in held)

@@ -1,0 +1,82 @@
+"""Servers learn of the executors that packages on the nodes have."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from dkronpy.cluster.leader import connections as keeper
+from dkronpy.cluster.leader.connections import news, offered
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.member import EXECUTORS, Member, MemberStatus
+from dkronpy.core.model.nodes.order import Inventory
+from dkronpy.core.options import executors
+from dkronpy.core.options.options import Description, Option, OptionType
+from tests.support.waiting import eventually
+from tests.unit.cluster.leader.test_sessions import leading
+
+OLD = Description("count", options=(Option("to", OptionType.INTEGER, required=True),), package="counting 1.0")
+NEW = msgspec.structs.replace(OLD, package="counting 2.0")
+
+
+def member(name: str, status: MemberStatus = MemberStatus.ALIVE) -> Member:
+    return Member(name, "", 0, {EXECUTORS: "count,sql"}, status)
+
+
+@pytest.mark.parametrize(
+    ("stored", "offers", "members", "written"),
+    [
+        ([], {"a": [OLD]}, "a", [OLD]),
+        ([], {"a": [OLD], "b": [NEW]}, "ab", [OLD]),
+        ([OLD], {"a": [OLD], "b": [NEW]}, "ab", []),
+        ([NEW], {"a": [OLD], "b": [NEW]}, "ab", []),
+        ([OLD], {"b": [NEW]}, "ab", []),  # a may still have the old version
+        ([OLD], {"a": [NEW], "b": [NEW]}, "ab", [NEW]),
+        ([OLD], {"a": [NEW]}, "a", [NEW]),
+        ([OLD], {"a": []}, "a", []),
+    ],
+)
+def test_different_versions_are_not_written_in_turn(stored, offers, members, written) -> None:
+    assert [*news({one.name: one for one in stored}, offers, [member(name) for name in members])] == written
+
+
+def test_what_some_node_has() -> None:
+    away, gone = member("b", MemberStatus.FAILED), member("c", MemberStatus.LEFT)
+    assert offered({"a": [OLD]}, []) == {"count"}
+    assert offered({}, [away]) == {"count", "sql"}
+    assert offered({}, [gone]) == set()
+
+
+async def test_the_store_has_what_the_nodes_have(monkeypatch) -> None:
+    monkeypatch.setattr(keeper, "INTERVAL", 0.01)
+    monkeypatch.setattr(keeper, "LOOKS", 2)
+    async with leading() as bench:
+        mirror, sessions = bench.leader._resources.mirror, bench.leader.sessions
+        session = bench.attach()
+        assert "count" not in executors.known()
+        sessions.receive(session, Inventory("spool", (), executors=(OLD,)))
+        await eventually(lambda: "count" in mirror.executors)
+        assert executors.check("count", {}) == [("executor_config.to", "is empty: write it")]
+        assert executors.check("count", {"to": "3"}) == []
+
+        await bench.jobs.put(Job("job", 0, schedule="@manually", executor="count"), by="test")
+        sessions.receive(session, Inventory("spool", ()))
+        await bench.ask()
+        await eventually(lambda: mirror.states.get("job") and mirror.states["job"].value.missed_count)
+        assert "count" in mirror.executors, "a job needs it"
+        await bench.jobs.delete("job", by="test")
+        await eventually(lambda: "count" not in mirror.executors)
+        assert "count" not in executors.known()
+
+
+def test_releases_read_each_others_inventories() -> None:
+    earlier = msgspec.msgpack.encode(["inventory", "spool", [], True])
+    assert msgspec.msgpack.decode(earlier, type=Inventory) == Inventory("spool", (), takes_secrets=True)
+
+    class Earlier(msgspec.Struct, tag="inventory", array_like=True):
+        spool: str
+        executions: tuple[object, ...]
+
+    assert msgspec.msgpack.decode(msgspec.msgpack.encode(Inventory("spool", (), True, (OLD,))), type=Earlier)
+    later = msgspec.msgpack.encode({"name": "count", "options": [{"name": "at", "type": "moment"}], "icon": "x"})
+    assert msgspec.msgpack.decode(later, type=Description).options[0].type == OptionType.TEXT

@@ -1,0 +1,279 @@
+"""What messages tell those who are on call: flapping, trends, common causes, who has a failure, and what to do."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from dkronpy.core.model.dependency import Dependency, Outcome, Parent, Require
+from dkronpy.core.model.outage import Flapping, Occasion, Problem, Trend
+from dkronpy.features.alerts.kinds import SILENCES
+from dkronpy.features.alerts.messages.writing import payload, write
+from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.storage.catalog.mirror import Versioned
+from dkronpy.storage.store.contract import Unavailable
+from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, URL, World, failed, notification
+
+FLAPS = Flapping(NOW - 6 * DAY, outages=11, failures=12, runs=48, longest=2)
+CAUSE = "db9 can't be reached"
+
+
+async def broken(*names: str, **fields: Any) -> World:
+    world = World()
+    for name in names:
+        world.job(name, **fields)
+        await world.ran(name, output=b"no route to db9\n")
+    return world
+
+
+# ---- Jobs that flap, and jobs that get slower.
+
+
+async def test_a_job_that_flaps() -> None:
+    world = await broken("sync")
+    said = await world.text(failed("sync", flapping=FLAPS, ended=NOW))
+    assert said.startswith("sync fails about every fourth run since Monday\n")
+    assert " 12 of 48 runs since Mon 14 Dec, 02:32 CET, up to 2 in a row\n" in said
+    assert " It failed on db1: no route to db9\n" in said
+    assert "  | no route to db9\n" in said
+    assert "It works at the moment." in said
+    assert f"Take it: {URL}/take/sync.{FLAPS.since}.ops\n" in said
+    assert "single failures give no message" in said
+    assert "It works at the moment." not in await world.text(failed("sync", flapping=FLAPS))
+    assert await world.title(failed("sync", flapping=FLAPS, occasion=Occasion.REMINDER)) == (
+        "sync still fails about every fourth run since Monday"
+    )
+
+
+@pytest.mark.parametrize(
+    ("problem", "runs", "since", "title"),
+    [
+        (Problem.FAILED, 4, NOW - HOUR, "x fails most runs since 01:32"),
+        (Problem.MISSED, 6, NOW - DAY, "x misses about every second run since yesterday"),
+        (Problem.LATE, 30, NOW - 7 * DAY, "x is late for about every tenth run since 13 Dec"),
+        (Problem.LONG, 75, NOW - 365 * DAY, "x takes too long in about one run in 25 since 20 Dec 2025"),
+    ],
+)
+async def test_how_often_and_since_when(problem: Problem, runs: int, since: int, title: str) -> None:
+    world = World()
+    world.job("x")
+    assert (
+        await world.title(failed("x", problem=problem, flapping=Flapping(since, 3, 3, runs, problem=problem))) == title
+    )
+
+
+async def test_flapping_is_told_as_it_is_now() -> None:
+    world = await broken("sync")
+    about = failed("sync", flapping=Flapping(FLAPS.since, 3, 3, 6))
+    world.state(about, FLAPS, since=NOW, ended=NOW)
+    assert await world.title(about) == "sync fails about every fourth run since Monday"
+    world.state(about, ended=NOW)
+    world.now += DAY
+    said = await world.text(about)
+    assert said.startswith("sync has stayed well since yesterday\n")
+    assert "Take it" not in said
+    assert "no route" not in said
+
+
+async def test_a_job_that_takes_longer_each_day() -> None:
+    world = World()
+    world.job("report", schedule="0 */2 * * *", expected=25 * MINUTE, executor_config={"timeout": "1h"})
+    await world.ran("report", output=b"an old failure")
+    about = failed("report", problem=Problem.UNUSUAL, trend=Trend(NOW - 6 * DAY, 12 * MINUTE, 30 * MINUTE))
+    world.state(failed("report"), since=NOW)
+    assert await world.text(about) == (
+        "report takes longer each day: from 12m to 30m since Monday\n"
+        "\n"
+        "Took:      12m on Mon 14 Dec, 02:32 CET\n"
+        "Takes now: 30m, about 3m more each day\n"
+        "\n"
+        "It already takes longer than its expected time (25m). At this rate, it will reach its timeout (1h) in about "
+        "10 days, and the time between two runs (2h) in about 30 days. Find out what grows, such as its input or a "
+        "table that it reads.\n"
+        "\n"
+        f"Details: {URL}/ui/#/jobs/report\n"
+    )
+
+
+# ---- Who has a failure.
+
+
+@pytest.mark.parametrize(
+    ("occasion", "begins"),
+    [
+        (Occasion.ESCALATED, "Not taken: x failed on db1: no route to db9\n\nOthers were told, but nobody has taken"),
+        (
+            Occasion.UNSILENCED,
+            "x failed on db1 and is still broken: no route to db9\n\nThe silence by anna has ended.\n",
+        ),
+        (Occasion.RETURNED, "x failed on db1 and is still broken: no route to db9\n\nIt was taken by anna, but nobody"),
+        (Occasion.TAKEN, "x is taken by anna\n\nNode: "),
+    ],
+)
+async def test_occasions(occasion: Occasion, begins: str) -> None:
+    world = await broken("x")
+    said = await world.text(failed("x", occasion=occasion, by="anna"))
+    assert said.startswith(begins)
+    assert ("Take it: " in said) == (occasion is not Occasion.TAKEN)
+
+
+async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
+    world = await broken("x")
+    world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
+    about = failed("x", occasion=Occasion.ESCALATED)
+    said = await world.text(about)
+    assert said.startswith("x failed on db1: no route to db9\n\nIt is taken by anna.\n")
+    assert "Take it" not in said
+    world.now += HOUR
+    assert (await world.title(about)).startswith("Not taken: ")
+
+
+async def test_a_job_that_is_no_longer_watched() -> None:
+    world = await broken("x", disabled=True)
+    said = await world.text(failed("x", occasion=Occasion.CLOSED, ended=NOW))
+    assert said.startswith("x is no longer watched: it was disabled\n")
+    assert "ork" not in said
+    assert (
+        await world.title(failed("y", occasion=Occasion.CLOSED, ended=NOW)) == "y is no longer watched: it was deleted"
+    )
+
+
+# ---- What to do.
+
+
+async def test_the_owner_and_the_first_lines_of_the_notes() -> None:
+    notes = "# If it fails\n\n1. Look at db9.\n```sh\nssh db9 uptime\n```\n2. Run it again.\n"
+    world = await broken("x", owner="db team", owner_email="db@example.com", notes=notes)
+    said = await world.text(failed("x"))
+    assert "Owner:   db team (db@example.com)\nNotes:   If it fails: 1. Look at db9. ssh db9 uptime …\n" in said
+    assert "Notes" not in await world.text(failed("x", ended=NOW))
+
+
+async def test_what_does_not_run_because_of_it() -> None:
+    world = await broken("extract", "other")
+
+    def after(name: str, *parents: Parent, require: Require = Require.ALL, **fields: Any) -> None:
+        world.job(name, depends_on=Dependency(parents, require), **fields)
+
+    world.job("load", parent_job="extract")
+    after("publish", Parent("load"), Parent("other"))
+    after("tidy", Parent("extract", Outcome.COMPLETION))
+    after("report", Parent("load", Outcome.COMPLETION))
+    after("rescue", Parent("extract", Outcome.FAILURE))
+    after("complain", Parent("load", Outcome.FAILURE))
+    after("either", Parent("extract"), Parent("other"), require=Require.ANY)
+    after("neither", Parent("extract"), Parent("publish"), require=Require.ANY)
+    after("off", Parent("extract"), disabled=True)
+    about = failed("extract")
+    world.state(about)
+    assert "\nload, neither, publish and report wait for this. Fix the cause" in await world.text(about)
+    world.state(about, problem=Problem.MISSED)
+    assert "load, neither, tidy, publish and report wait" in await world.text(about)
+    world.state(about, ended=NOW)
+    assert "for this" not in await world.text(about)
+    world.state(failed("other"))
+    assert "- other failed on db1: no route to db9; publish waits for this\n" in await world.text(
+        failed("extract"), failed("other")
+    )
+
+
+async def test_a_store_that_is_away_only_costs_the_link() -> None:
+    world = await broken("x", "y")
+
+    async def away(*_: object) -> str:
+        raise Unavailable("connection refused")
+
+    world.take_path = away
+    said = await world.text(failed("x"), failed("y"))
+    assert "/take/" not in said
+    assert f"Open y: {URL}/ui/#/jobs/y\n" in said
+    assert "Silence: " in said
+    assert "missing" not in said
+
+
+# ---- Several jobs.
+
+
+async def test_a_common_cause() -> None:
+    names = [f"job{number}" for number in range(10)]
+    world = await broken(*names, "lone")
+    about = [failed(name, cause=CAUSE) for name in names]
+    said = await world.text(*about)
+    assert said.startswith(f"10 jobs failed: {CAUSE}\n")
+    assert all(f"{URL}/take/{name}." in said for name in names)
+    assert "Further jobs that fail for the same reason are collected" in said
+    assert await world.title(*about, failed("lone", cause="a disk on db1 is full")) == (
+        f"10 jobs failed: {CAUSE}; lone failed on db1"
+    )
+    assert "To take it:    dkron job ack NAME\n" in await world.text(*about, url="")
+
+
+async def test_urgent_jobs_come_first() -> None:
+    world = await broken("a", "b", "c", "d", "payroll")
+    about = [*map(failed, "abcd"), failed("payroll", urgent=True)]
+    message = await world.message(*about)
+    assert message.title == "Urgent: 5 jobs failed: payroll, a, b …"
+    assert message.sections[0].items[0] == "payroll (urgent) failed on db1: no route to db9"
+    assert message.sections[1].title == "payroll failed on db1: no route to db9"
+    missed = failed("payroll", urgent=True, problem=Problem.MISSED, detail="it was paused")
+    assert await world.title(*about[:2], missed) == "Urgent: payroll did not run; 2 jobs failed: a, b"
+    assert await world.title(failed("payroll", urgent=True, ended=NOW, recovery_due=NOW)) == (
+        "payroll works again after 48s"
+    )
+
+
+async def test_a_digest() -> None:
+    world = await broken("a", "b", "c", "d", "e")
+    about = [failed("a"), failed("b"), failed("c"), failed("d", ended=NOW), failed("e", problem=Problem.MISSED)]
+    world.state(about[2], ended=NOW + HOUR)
+    world.now += 5 * HOUR
+    message = await world.message(*about, digest=True)
+    assert message.title == "Digest: 2 jobs failed: a, b; e did not run; 2 jobs work again: c, d"
+    assert [section.title for section in message.sections[:3]] == ["Failed", "Did not run", "Work again"]
+    assert message.notes == ("This digest covers the time when the channel was quiet.",)
+
+
+async def test_a_long_subject_says_less_of_each_group() -> None:
+    about = [failed(f"a-job-with-a-long-name-{number}", ended=NOW * (number % 2)) for number in range(6)]
+    assert await World().title(*about, failed("sync", flapping=FLAPS)) == (
+        "3 jobs failed; sync is unreliable; 3 jobs work again"
+    )
+
+
+async def test_the_limit_is_that_of_an_owner() -> None:
+    message = await World().message(failed("x", owner="db team"), last=True)
+    assert "an hour for the jobs of db team. Later ones wait for some time, unless they are urgent" in message.notes[0]
+
+
+async def test_subjects_that_become_messages_of_their_own_all_get_details() -> None:
+    world = await broken(*"abcde")
+    about = notification(*map(failed, "abcde"))
+    assert [bool(job.output) for job in (await world.facts(about)).jobs] == [True, True, True, False, False]
+    assert all(job.output for job in (await world.facts(about, separate=True)).jobs)
+
+
+async def test_programs_learn_the_same() -> None:
+    world = await broken("sync", owner_email="db@example.com", notes="Look at db9.")
+    world.job("publish", parent_job="sync")
+    about = failed("sync", urgent=True, flapping=FLAPS, cause=CAUSE, occasion=Occasion.RETURNED, by="anna", since=DUE)
+    world.state(about, FLAPS)
+    facts = await world.facts(notification(about), URL)
+    said = payload("id", facts, write(facts))
+    take = f"{URL}/take/sync.{FLAPS.since}.ops"
+    assert (said["event"], said["urgent"], said["digest"], said["take_url"]) == ("failure", True, False, take)
+    expected = {
+        "occasion": "returned",
+        "by": "anna",
+        "urgent": True,
+        "cause": CAUSE,
+        "flapping": {"since": "2026-12-14T01:32:00Z", "ended_at": None, "failures": 12, "runs": 48},
+        "trend": None,
+        "blocked": ["publish"],
+        "owner_email": "db@example.com",
+        "notes": "Look at db9.",
+        "take_url": take,
+    }
+    assert {name: said["jobs"][0][name] for name in expected} == expected
+    facts = await world.facts(notification(failed("sync", flapping=FLAPS, ended=NOW)))
+    assert payload("id", facts, write(facts))["event"] == "failure", "it still flaps"

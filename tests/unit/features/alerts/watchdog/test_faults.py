@@ -1,0 +1,104 @@
+"""What counts as a fault of the cluster, and what its message says."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.records import Pause
+from dkronpy.core.values.units import DAY
+from dkronpy.features.alerts.model.notification import Notification
+from dkronpy.features.alerts.watchdog.cluster_faults import LONG_PAUSE, cluster_checks, failing_channels, overdue_fires
+from dkronpy.storage.catalog.mirror import Versioned
+from tests.support.agents.host import fake_host
+
+NOW = 1_800_000_000 * 10**9
+
+
+def of_cluster(nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW) -> dict[str, str]:
+    mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
+    metrics = SimpleNamespace(lead=SimpleNamespace(history_away=lambda: history_away))
+    host = fake_host(
+        mirror=mirror,
+        metrics=metrics,
+        nodes=lambda: nodes,
+        failing_members=lambda: dict(failing_members),
+        now=lambda: now,
+    )
+    return {name: fault.text for check in cluster_checks(host) for name, fault in check.probe().items()}
+
+
+def test_only_nodes_that_vanished_are_gone() -> None:
+    nodes = [Member(status.name.lower(), "", 1, {}, status) for status in MemberStatus]
+    assert set(of_cluster(nodes=nodes)) == {"node/failed"}
+    assert of_cluster(nodes=nodes, drained={"failed"}) == {}, "it was taken out of service first"
+
+
+def test_a_pause_is_a_fault_once_it_is_long() -> None:
+    assert of_cluster(pause=Pause(NOW - LONG_PAUSE)) == {}
+    pause = Pause(NOW - LONG_PAUSE - 1, reason="moving", by="alice")
+    (text,) = of_cluster(pause=pause).values()
+    assert "It was paused by alice at 2027-01-14T07:59:59Z: moving. To resume it: dkron unpause" in text
+    assert of_cluster(pause=Pause(1, 2)) == {}
+
+
+def test_the_history_is_away() -> None:
+    assert set(of_cluster(history_away=1.0)) == {"history"}
+
+
+def test_a_dead_server_with_a_seat_in_the_store_is_one_story() -> None:
+    lacks = {"s3": "the store lacks s3: start it"}
+    dead = Member("s3", "", 1, {}, MemberStatus.FAILED)
+    ((name, text),) = of_cluster(nodes=[dead], failing_members=lacks).items()
+    assert name == "node/s3"
+    assert text.endswith(" The store lacks s3: start it.")
+    assert of_cluster(nodes=[dead], failing_members=lacks, drained={"s3"}) == {}
+    ((name, text),) = of_cluster(nodes=[dead.with_status(MemberStatus.ALIVE)], failing_members=lacks).items()
+    assert name == "store"
+    assert text.startswith("A member of the store does not work. The store lacks s3: start it. Jobs run, but ")
+
+
+def test_a_channel_fails_while_its_newest_message_is_tried_again() -> None:
+    waiting = Notification("ops", 1, (), attempts=1, error="its mail server is away")
+    ((name, fault),) = failing_channels([waiting, Notification("web", 2, (), ended=3)], {}, 0).items()
+    assert name == "channel/ops"
+    assert fault.text.startswith("Messages to the channel ops fail. Its mail server is away. ")
+    assert fault.text.endswith(": dkron channel test ops")
+    assert failing_channels([waiting, Notification("ops", 2, ())], {}, 0) == {name: fault}, "that one wasn't tried yet"
+    assert failing_channels([Notification("ops", 2, (), ended=3), waiting], {}, 0) == {}
+    given_up = Notification("ops", 1, (), attempts=80, error="its mail server is away", ended=5)
+    assert failing_channels([given_up], {}, 0) == {}
+
+
+def test_mail_servers_may_defer_the_first_message_for_some_minutes() -> None:
+    (fault,) = failing_channels([Notification("ops", 1, (), error="450 4.2.0 greylisted")], {}, 0).values()
+    assert fault.patience > 600
+
+
+def test_only_the_first_sentence_about_owners_names_none_of_them() -> None:
+    addresses = [f"{name}@example.com" for name in "abcdefg"]
+    waiting = [
+        Notification("owner", made, (), address, error=f"the mail server rejects the receiver {address}")
+        for made, address in enumerate(addresses)
+    ]
+    ((name, fault),) = failing_channels(waiting, {}, 0).items()
+    first, _, others = fault.text.partition(". ")
+    assert (name, first) == ("channel/owner", "Messages to owners of jobs fail")
+    assert "a@example.com, b@example.com, c@example.com, d@example.com, e@example.com and 2 more" in others
+
+
+def test_names_only_some_overdue_jobs() -> None:
+    text = overdue_fires("s1", {f"job{number}": NOW + number for number in range(100)}).text
+    assert "job0 (" in text
+    assert "job4 (" in text
+    assert "job5" not in text
+    assert " and 95 more. Restart the agent on s1, so" in text
+
+
+def test_a_rejected_message_is_a_fault_for_a_day_or_until_its_channel_changes() -> None:
+    rejected = [Notification("ops", DAY, (), ended=DAY, error="550 no such user", rejected=True)]
+    (fault,) = failing_channels(rejected, {"ops": 1}, DAY + 1).values()
+    assert "550 no such user; that message is not sent again" in fault.text
+    assert failing_channels(rejected, {"ops": 1}, 2 * DAY) == {}
+    assert failing_channels(rejected, {"ops": DAY + 1}, DAY + 2) == {}
+    assert failing_channels(rejected, {}, DAY + 2) == {}

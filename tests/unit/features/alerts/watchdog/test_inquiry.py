@@ -1,0 +1,138 @@
+"""What a server learns from asking the nodes, and which server keeps their alarms."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import Counter
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+from dkronpy.cluster.node.fault_lane import MOST, WITHIN
+from dkronpy.core.model.faults import Faults
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.order import Ended
+from dkronpy.core.planner.placement.start_failures import IN_A_ROW, StartFailures
+from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.model.notification import Alarm
+from dkronpy.features.alerts.watchdog.inquiry import PAUSE, ROUND, Inquiry, in_short
+from dkronpy.features.alerts.watchdog.watchdog import Watchdog
+from dkronpy.storage.catalog.mirror import Versioned
+from tests.support import virtual_time
+from tests.support.agents.host import fake_host
+
+FULL = {"disk": ["the disk of /data has 0 MB left"]}
+
+
+class World:
+    """The nodes as the server s2 sees them. Each gives its `answers`; a text is why it can't be reached."""
+
+    def __init__(self, **answers: Faults | str | None) -> None:
+        self.answers = answers
+        self.dead: set[str] = set()
+        self.asked = Counter[str]()
+        self.inquiry = Inquiry("s2", self.nodes, dict, self._ask)
+        self.leader = "s2"
+        self.alarms: dict[str, Alarm] = {}
+        self.starts = StartFailures()
+
+    def nodes(self) -> list[Member]:
+        members = [Member(name, "", 1, {"server": str(name[0] == "s").lower()}) for name in ("s2", *self.answers)]
+        return [one.with_status(MemberStatus.FAILED) if one.name in self.dead else one for one in members]
+
+    async def _ask(self, node: Member) -> Faults | None:
+        self.asked[node.name] += 1
+        if isinstance(answer := self.answers[node.name], str):
+            await asyncio.sleep(WITHIN)
+            raise ConnectionError(answer)
+        return answer
+
+    def ask_for(self, seconds: float) -> None:
+        async def ask() -> None:
+            asking = asyncio.create_task(self.inquiry.run())
+            await asyncio.sleep(seconds)
+            asking.cancel()
+            await asyncio.wait([asking])
+
+        virtual_time.run(ask())
+
+    def _table(self, kind):
+        return {name: Versioned(alarm, 1) for name, alarm in self.alarms.items()} if kind is ALARMS else {}
+
+    def watchdog(self, folder: Path) -> Watchdog:
+        lead = SimpleNamespace(board=SimpleNamespace(start_failures=self.starts))
+        host = fake_host(
+            settings=lambda: SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd"),
+            mirror=cast(Any, SimpleNamespace(table=self._table, drains={})),
+            history=cast(Any, None),
+            metrics=cast(Any, SimpleNamespace(lead=lead)),
+            nodes=self.nodes,
+            offsets=dict,
+            leader=lambda: self.leader,
+            leading=lambda: self.leader == "s2",
+            faults=dict,
+            failing_members=dict,
+            now=lambda: 1,
+        )
+        return Watchdog(host, self.inquiry, None, None)
+
+
+def test_a_thousand_nodes_cost_no_more_than_a_hundred_even_if_they_hang() -> None:
+    world = World(**{f"a{number}": "it hangs" if number % 2 else FULL for number in range(1000)})
+    world.ask_for(1000 * PAUSE - PAUSE / 2)
+    assert len(world.asked) == world.asked.total() == 1000
+
+
+def test_a_node_is_unreachable_from_the_second_failure_on_and_keeps_its_faults() -> None:
+    world = World(a1=FULL)
+    world.ask_for(1)
+    world.answers["a1"] = "its certificate has expired"
+    world.ask_for(ROUND - 1)
+    assert world.inquiry.faults()["a1"] == FULL
+    world.ask_for(ROUND - 1)
+    assert world.inquiry.faults()["a1"] == {**FULL, "unreachable": ["s2 has tried: its certificate has expired"]}
+    world.dead.add("a1")
+    assert "a1" not in world.inquiry.faults()
+
+
+def test_many_long_messages_fit_into_an_alarm() -> None:
+    (texts,) = in_short({"job-dir": ["bad\n" * 10_000] * 1000, "disk": []}).values()
+    assert texts[MOST:] == ["there are 995 more in its log"]
+    assert len("".join(texts)) < 3000
+
+
+def test_alarms_stay_until_their_nodes_have_answered(tmp_path: Path) -> None:
+    world = World(a1={}, a2="it hangs", s1=None, s3=None)
+    raised_by = {"disk/a1": "s4", "disk/a2": "s4", "disk": "s4", "disk/s1": "s1", "disk/s3": "s4", "history": "s4"}
+    world.alarms |= {name: Alarm("It is broken.", 1, by) for name, by in raised_by.items()}
+    watchdog = world.watchdog(tmp_path)
+    assert watchdog._unsure() == raised_by.keys() - {"history"}
+    world.ask_for(ROUND - 1)
+    assert watchdog._unsure() == {"disk/a2", "disk/s1"}, "the old server s1 ends its own"
+
+
+def test_the_first_newer_server_stands_in_for_a_leader_that_asks_no_nodes(tmp_path: Path) -> None:
+    world = World(s1=None, s3={})
+    world.ask_for(1)
+    watchdog, kinds = world.watchdog(tmp_path), ("disk", "store", "node", "fires")
+    assert [watchdog._in_charge(kind) for kind in kinds] == [True, True, True, None]
+    world.leader = "s3"
+    assert [watchdog._in_charge(kind) for kind in kinds] == [False, False, False, None]
+    world.leader = "s1"
+    assert [watchdog._in_charge(kind) for kind in kinds] == [True, True, False, None]
+
+
+def test_failed_starts_end_with_the_full_disk_that_caused_them(tmp_path: Path) -> None:
+    world = World(a1=FULL)
+    world.ask_for(1)
+    watchdog = world.watchdog(tmp_path)
+    for _ in range(IN_A_ROW):
+        world.starts.failed(Ended(("job", 1, 1, "a1"), cast(Any, None), None, 1, error="no space left"), 1)
+    assert {name: fault.patience for name, fault in watchdog._of_nodes().items()} == {
+        "disk/a1": 0,
+        "starts/a1": math.inf,
+    }
+    world.answers["a1"] = {}
+    world.ask_for(1)
+    assert watchdog._of_nodes() == {}

@@ -1,0 +1,114 @@
+"""When the cluster counts as scheduling, and when nobody can commit a notification."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from dkronpy.core.values.units import SECOND
+from dkronpy.features.alerts.watchdog.watchdog import IDLE, Watchdog
+from tests.support.agents.host import fake_host
+
+NOW = 1_800_000_000 * SECOND
+
+
+class World:
+    """What the watchdog of s1 sees: s1 leads, and all is well."""
+
+    def __init__(self, folder: Path) -> None:
+        self.leader: str | None = "s1"
+        self.faults: dict[str, list[str]] = {"leader": []}
+        self.mirror = SimpleNamespace(fault=None)
+        self.held = False
+        self.head = (NOW + SECOND, "backup")
+        self.lead: Any = SimpleNamespace(
+            lag=0.0, board=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
+        )
+        metrics = SimpleNamespace(lead=self.lead)
+        host = fake_host(
+            settings=lambda: SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="", backend="etcd"),
+            mirror=cast(Any, self.mirror),
+            history=cast(Any, None),
+            metrics=cast(Any, metrics),
+            nodes=list,
+            held=lambda: self.held,
+            offsets=dict,
+            failing_members=dict,
+            leader=lambda: self.leader,
+            leading=lambda: self.leader == "s1",
+            faults=lambda: self.faults,
+            now=lambda: NOW,
+        )
+        self.metrics = metrics
+        self.watchdog = Watchdog(host, None, None, None)
+        self.watchdog._committed = time.monotonic()
+
+    @property
+    def standstill(self) -> str:
+        found = self.watchdog._find_standstill()
+        return "" if found is None else found.fault.text
+
+
+@pytest.fixture
+def world(tmp_path: Path) -> World:
+    return World(tmp_path)
+
+
+def test_a_healthy_leader_schedules(world: World) -> None:
+    assert world.watchdog.schedules()
+    assert world.standstill == ""
+    world.faults["leader"] = ["can't write to the history: it is away"]
+    assert world.watchdog.schedules(), "jobs still run"
+
+
+def test_a_standby_calls_no_monitor(world: World) -> None:
+    world.held = True
+    assert not world.watchdog.schedules()
+
+
+def test_a_follower_calls_no_monitor(world: World) -> None:
+    world.leader, world.metrics.lead = "s2", None
+    assert not world.watchdog.schedules()
+    assert world.standstill == ""
+
+
+def test_nobody_leads(world: World) -> None:
+    world.leader = None
+    assert not world.watchdog.schedules()
+    world.faults["clock"] = ["its clock is 9.0 s ahead: set it"]
+    assert world.standstill.startswith("No job starts. No server leads. On s1, its clock is 9.0 s ahead: set it. ")
+
+
+def test_the_store_is_away(world: World) -> None:
+    world.mirror.fault = "the store can't be read"
+    assert not world.watchdog.schedules()
+    assert world.standstill.startswith("No job starts. The store can't be read. Runs in flight continue. ")
+
+
+def test_a_leader_that_cannot_write(world: World) -> None:
+    world.watchdog._keeper.unwritten = "the disk is full"
+    assert not world.watchdog.schedules()
+    assert "The store can't be written: the disk is full." in world.standstill
+
+
+def test_a_leader_that_decides_nothing(world: World) -> None:
+    world.head, world.lead.lag = (NOW - 200 * SECOND, "backup"), 200.0
+    world.faults["leader"] = ["fires are due, but none has been decided for 200 s"]
+    assert not world.watchdog.schedules()
+    assert world.standstill == "", "it still commits, so it can report this itself"
+    assert set(world.watchdog._overdue()) == {"backup"}
+    world.watchdog._committed = time.monotonic() - IDLE - 1
+    assert "Fires are due, but none has been decided for 200 s." in world.standstill
+
+
+def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
+    world.leader, world.metrics.lead = "s2", None
+    world.watchdog._committed = time.monotonic() - IDLE - 1
+    world.watchdog._fires.overdue = {"backup": NOW}
+    assert world.standstill.startswith(
+        "s2 leads, but does not start all jobs. These were due more than two minutes ago:"
+    )

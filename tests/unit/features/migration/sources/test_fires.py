@@ -1,0 +1,50 @@
+"""The next fires of jobs that a server doesn't have yet."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from dkronpy.api.jobs.validation import checked_job
+from dkronpy.client import Client
+from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.features.migration.importer.outlook import FiresHere
+from tests.support.outside.fake_api import FakeServer, Request, serving
+
+NOW = parse_rfc3339("2026-11-26T16:35:12Z")
+
+
+def fires(server: FakeServer, **fields: Any) -> list[str]:
+    job = checked_job({"name": "a", "executor": "shell", "executor_config": {"command": "a"}, **fields}, now=0)
+    with Client(server.url) as client:
+        return [fire["local"] for fire in FiresHere(client, NOW).next(job.document())]
+
+
+def calendar(name: str, **fields: Any) -> dict[str, Any]:
+    return {"name": name, "all_jobs": False, "days": [], "holiday_days": [], **fields}
+
+
+def test_the_servers_zone_and_calendars_count() -> None:
+    with serving() as server:
+        server.on("GET", "/v1", {"agent": {"timezone": "Asia/Tokyo"}})
+        holidays = calendar("holidays", all_jobs=True, holidays=["DE"], holiday_days=["2026-11-28"])
+        server.on("GET", "/v1/calendars", [holidays, calendar("mine", days=["2026-11-29"])])
+        found = ["2026-11-27T09:00:00+09:00", "2026-11-29T09:00:00+09:00", "2026-11-30T09:00:00+09:00"]
+        assert fires(server, schedule="0 9 * * *", disabled=True) == found
+        assert fires(server, schedule="0 9 * * *", calendars=["mine"])[1:2] == found[2:]
+        assert fires(server, schedule="0 9 * * *", timezone="UTC")[:1] == ["2026-11-27T09:00:00+00:00"]
+
+
+def test_a_server_of_another_release_is_asked() -> None:
+    def preview(request: Request) -> Any:
+        assert (request.body["name"], request.body["schedule"]) == ("a", "H 9 * * *")
+        return {"fires": [{"time": "2026-11-27T00:00:00Z", "local": "there", "dst": None}]}
+
+    with serving() as server:
+        server.on("GET", "/v1", {"agent": {"name": "n1"}})
+        server.on("GET", "/v1/calendars", [])
+        server.on("POST", "/v1/schedule/preview", preview)
+        assert fires(server, schedule="H 9 * * *") == ["there"]
+        assert len(fires(server, schedule="H 9 * * *", timezone="UTC")) == 3
+        assert len(server.seen("POST")) == 1
+        server.on("GET", "/v1/calendars", [calendar("moon", days=[{"phase": "full"}])])
+        assert fires(server, schedule="H 9 * * *", timezone="UTC") == ["there"]

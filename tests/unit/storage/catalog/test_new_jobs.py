@@ -1,0 +1,43 @@
+"""A new job starts later than anything left by an earlier job with the same name."""
+
+from __future__ import annotations
+
+from dkronpy.core.model.job import Edit, JobState
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Delete, Put
+from tests.support.storage.memory_store import MemoryData
+from tests.unit.storage.catalog.server import JOB, KEYS, NOW, server
+
+AHEAD = 5_000
+
+
+async def test_a_new_name_needs_no_read_of_its_edits() -> None:
+    async with server(MemoryData()) as (store, _, jobs):
+        written = await jobs.put(JOB, by="me")
+        assert (written.created, written.job.value.since, store.listings) == (True, NOW, 0)
+
+
+async def test_a_deletion_with_a_future_time_from_before_the_start() -> None:
+    data = MemoryData()
+    data.commit([], [Put(KEYS.edit("a", AHEAD), encode(Edit(AHEAD, "x"))), Put(KEYS.state("a"), encode(JobState()))])
+    async with server(data) as (_, _, jobs):
+        assert (await jobs.put(JOB, by="me")).job.value.since == AHEAD + 1
+
+
+async def test_a_deletion_with_a_future_time_after_its_state_was_removed() -> None:
+    data = MemoryData()
+    async with server(data) as (_, mirror, jobs):
+        data.commit([], [Put(KEYS.state("a"), encode(JobState()))])
+        data.commit([], [Put(KEYS.edit("a", AHEAD), encode(Edit(AHEAD, "x")))])
+        await mirror.reached(data.commit([], [Delete(KEYS.state("a"))]))
+        assert (await jobs.put(JOB, by="me")).job.value.since == AHEAD + 1
+
+
+async def test_a_deletion_that_the_mirror_has_not_seen_yet() -> None:
+    data = MemoryData()
+    async with server(data) as (store, _, jobs):
+        # The event loop doesn't run in between, so the watch reports the deletion only after the first attempt.
+        edit, state = Put(KEYS.edit("a", AHEAD), encode(Edit(AHEAD, "x"))), Put(KEYS.state("a"), encode(JobState()))
+        data.commit([], [edit, state])
+        assert (await jobs.put(JOB, by="me")).job.value.since == AHEAD + 1
+        assert store.listings == 1

@@ -1,0 +1,112 @@
+"""A store that fails has one line in the log when that begins and one when it ends."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+import pytest
+
+from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreFull, Unavailable
+from dkronpy.storage.store.monitored import CALM, MonitoredStore
+from tests.support.storage.memory_store import MemoryStore
+from tests.support.virtual_time import run
+
+
+class Throttled(MemoryStore):
+    """Rejects every other read while it is throttled."""
+
+    throttled = False
+    calls = 0
+
+    async def get(self, key: str) -> None:
+        self.calls += 1
+        if self.throttled and self.calls % 2:
+            raise Unavailable("too many requests")
+
+
+def test_an_outage_has_two_lines(caplog: pytest.LogCaptureFixture) -> None:
+    async def main() -> None:
+        inner = Throttled()
+        store = MonitoredStore(inner)
+        await store.open()
+        await store.get("a")
+        assert (store.failure, store.failing_seconds) == (None, 0)
+        inner.throttled = True
+        for _ in range(300):
+            try:
+                await store.get("a")
+            except Unavailable:
+                assert store.failure == "too many requests"
+            await asyncio.sleep(1)
+        assert store.failing_seconds == pytest.approx(300, abs=2)
+        inner.throttled = False
+        for _ in range(int(CALM) - 1):
+            await store.get("a")
+            assert store.failure
+            await asyncio.sleep(1)
+        await asyncio.sleep(2)
+        assert (store.failure, store.failing_seconds) == (None, 0)
+        await store.close()
+
+    run(main())
+    assert caplog.messages == [
+        "the store fails, trying again: too many requests",
+        "the store works again; 150 calls failed within 299 s",
+    ]
+
+
+@pytest.mark.parametrize("error", [Unavailable("away"), OutcomeUnknown("away"), StoreFull("away"), None])
+def test_only_failures_count(error: Exception | None) -> None:
+    async def main() -> None:
+        def fault(guards: Sequence[Guard], operations: Sequence[Put]) -> None:
+            if error is not None:
+                raise error
+
+        store = MonitoredStore(MemoryStore(fault=fault))
+        await store.open()
+        with pytest.raises(type(error) if error else Conflict):
+            await store.commit([Guard("absent", 5)], [Put("a", b"")])
+        assert store.failure == (error and "away")
+        await store.close()
+
+    run(main())
+
+
+def test_a_watch_shows_that_the_store_works_again(caplog: pytest.LogCaptureFixture) -> None:
+    async def main() -> None:
+        inner = Throttled()
+        store = MonitoredStore(inner)
+        await store.open()
+        watch = store.watch("", 0)
+        await inner.commit([], [Put("a", b"1")])
+        assert [event.key for event in await anext(watch)] == ["a"]
+        inner.throttled = True
+        with pytest.raises(Unavailable):
+            await store.get("a")
+        await asyncio.sleep(CALM + 1)
+        assert store.failure, "nothing has answered since"
+        await inner.commit([], [Put("a", b"2")])
+        await anext(watch)
+        await asyncio.sleep(CALM + 1)
+        assert store.failure is None
+        inner.cut()
+        with pytest.raises(Unavailable):
+            await anext(watch)
+        assert store.failure
+        await store.close()
+
+    run(main())
+    assert len(caplog.messages) == 3
+
+
+def test_a_closed_store_is_no_outage(caplog: pytest.LogCaptureFixture) -> None:
+    async def main() -> None:
+        store = MonitoredStore(MemoryStore())
+        await store.open()
+        await store.close()
+        with pytest.raises(Unavailable):
+            await store.commit([], [Put("a", b"1")])
+
+    run(main())
+    assert caplog.messages == []
