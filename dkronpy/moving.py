@@ -1,0 +1,8 @@
+"""Agents of 0.3.0 that outlive an upgrade start this module. Remove it after the next release."""
+
+from __future__ import annotations
+
+import runpy
+
+if __name__ == "__main__":
+    runpy.run_module("dkronpy.features.migration.cutover", run_name="__main__")
