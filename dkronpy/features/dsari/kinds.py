@@ -6,13 +6,15 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.features.dsari.model import FileMark, SourceRecord
+from dkronpy.features.dsari.model import RELEASE_STEP, FileMark, SourceRecord
 from dkronpy.storage.catalog.keys import LOCAL
 from dkronpy.storage.catalog.kinds import Quoted
 
 
 def _corrected_source(source: SourceRecord, now: int) -> SourceRecord:
-    return msgspec.structs.replace(source, newest=min(source.newest, now))
+    """The record keeps what its release has added to the time. Without that, any older files would count as newer."""
+    added = source.newest - source.newest % RELEASE_STEP
+    return msgspec.structs.replace(source, newest=min(source.newest, added + now))
 
 
 SOURCES: Final = Quoted("sources", SourceRecord, LOCAL, correct_times=_corrected_source)

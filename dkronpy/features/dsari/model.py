@@ -3,8 +3,15 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
 
 import msgspec
+
+RELEASE_STEP: Final = 1 << 61
+AHEAD: Final = 4 * RELEASE_STEP
+"""Added to the times in the store (ns). A release that reads the same files differently raises it by one step. So
+the newest release decides as soon as one of its servers has the directory: older ones report that their files are
+outdated, and neither change its jobs back nor remove those that only newer servers find."""
 
 
 class SourceRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from dkronpy.features.dsari.kinds import SOURCES
-from dkronpy.features.dsari.model import SourceRecord
+from dkronpy.features.dsari.model import AHEAD, SourceRecord
 from dkronpy.storage.catalog.writing import Writer
-
-AHEAD: Final = 4 << 61
-"""Added to the times in the store (ns). A release that reads the same files differently raises it by `1 << 61`. So
-the newest release decides as soon as one of its servers has the directory: older ones report that their files are
-outdated, and neither change its jobs back nor remove those that only newer servers find."""
 
 
 class Sources(Writer):

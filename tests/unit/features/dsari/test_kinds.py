@@ -1,0 +1,17 @@
+"""The record of a job directory after a wrong clock was corrected."""
+
+from __future__ import annotations
+
+import pytest
+
+from dkronpy.features.dsari.kinds import SOURCES
+from dkronpy.features.dsari.model import AHEAD, RELEASE_STEP, SourceRecord
+
+NOW = 1_800_000_000 * 10**9
+
+
+@pytest.mark.parametrize("added", [0, AHEAD - RELEASE_STEP, AHEAD])
+@pytest.mark.parametrize(("changed", "corrected"), [(NOW - 1, NOW - 1), (NOW + 1, NOW)])
+def test_only_a_time_in_the_future_is_corrected(added, changed, corrected):
+    record = SourceRecord("digest", added + changed, NOW, "s1")
+    assert SOURCES.correct_times(record, NOW).newest == added + corrected
