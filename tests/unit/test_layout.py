@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 
 from tests.support.programs import ROOT
@@ -22,3 +23,10 @@ def test_each_package_says_what_it_is() -> None:
     """A folder without `__init__.py` would also escape the import rules."""
     files = {file.with_name("__init__.py") for file in ROOT.glob("dkronpy/**/*.py")}
     assert [file for file in files if not file.exists() or not file.read_text().startswith('"""')] == []
+
+
+def test_the_files_in_the_description_of_a_package_exist() -> None:
+    for file in ROOT.glob("dkronpy/**/__init__.py"):
+        places = (file.parent, file.parent.parent, ROOT / "dkronpy")
+        for name in re.findall(r"`(\w[\w/]*(?:\.py|/))`", file.read_text()):
+            assert any((place / name).exists() for place in places) or any(file.parent.rglob(name)), f"{file}: {name}"

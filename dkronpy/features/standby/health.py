@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault
-from dkronpy.features.alerts.watchdog.cluster_faults import LASTING, sentences, whole_seconds
+from dkronpy.features.alerts.watchdog.cluster_faults import LASTING, sentences, timestamp
 from dkronpy.features.standby.model import Pairing
 from dkronpy.features.standby.store import pairing_of
 from dkronpy.storage.catalog.mirror import Mirror
@@ -44,7 +44,7 @@ def standby_faults(pairing: Pairing) -> dict[str, Fault]:
     if pairing.unplanned:
         faults["standby/takeover"] = Fault(
             "The standby has taken over.",
-            f"It has been running the jobs since {whole_seconds(pairing.since)}, without having stopped the other "
+            f"It has been running the jobs since {timestamp(pairing.since)}, without having stopped the other "
             "cluster. If that one is only cut off, jobs run in both until they are in touch again. It then becomes the "
             "standby.",
         )

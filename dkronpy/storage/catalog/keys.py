@@ -79,6 +79,7 @@ class Keys:
         self.edit = add(Numbered("edits", Edit, replace(LOCAL_OF_JOB, channel=OnDelete.KEPT), mirrored=False))
         self.state = add(Named("states", JobState, replace(SHARED_OF_JOB, channel=OnDelete.KEPT)))
         self.run = add(Numbered("runs", RunRecord, LOCAL_OF_JOB))
+        # A standby only copies the triggers for a later time.
         self.trigger = add(Numbered("triggers", TriggerRecord, SHARED_OF_JOB))
         self.host_report = add(Labelled("hostreports", HostReport, LOCAL_OF_JOB))
         self.ping = add(Named("pings", PingKey, SHARED_OF_JOB))

@@ -43,7 +43,8 @@ class Standby(enum.Enum):
     NOT_COPIED = enum.auto()
     COPIED = enum.auto()
     TWO_WAY = enum.auto()
-    """People can also write and delete the record on the standby, and the newer change wins."""
+    """People can also write and delete the record on the standby, and the newer change wins. The record needs the
+    fields `since` and `by`."""
 
 
 class OnDelete(enum.Enum):

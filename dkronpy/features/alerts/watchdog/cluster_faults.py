@@ -122,7 +122,7 @@ def pause_faults(pause: Pause, now: int) -> dict[str, Fault]:
         reason = f": {pause.reason}" if pause.reason else ""
         faults["pause"] = Fault(
             "All scheduling has been paused for more than a day.",
-            f"It was paused{by} at {whole_seconds(pause.since)}{reason}. To resume it: dkron unpause",
+            f"It was paused{by} at {timestamp(pause.since)}{reason}. To resume it: dkron unpause",
         )
     return faults
 
@@ -171,7 +171,7 @@ def _owners_fail(errors: Mapping[str, str]) -> Fault:
 
 def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
     """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
-    listed = some([f"{name} ({whole_seconds(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
+    listed = some([f"{name} ({timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
     return Fault(
         f"{leader} leads, but does not start all jobs.",
         f"These were due more than two minutes ago: {listed}. "
@@ -215,7 +215,7 @@ def some(names: Sequence[str], most: int = NAMED) -> str:
     return ", ".join(names[:most]) + more
 
 
-def whole_seconds(ns: int) -> str:
+def timestamp(ns: int) -> str:
     """Return a time in whole seconds."""
     return rfc3339(ns - ns % SECOND)
 

@@ -1,1 +1,1 @@
-"""Moves jobs here from other schedulers: watches what those do, and switches jobs over and back."""
+"""Watches what the old schedulers do, and switches jobs over and back."""

@@ -30,7 +30,7 @@ OF_DRILLS = {"drill"}
 OF_STANDBYS = {"promote", "followOther", "exchange"}
 """Operations whose acts `test_standby.py` checks."""
 OF_MESSAGES = {"useTakeLink"}
-"""Operations whose acts `test_take_page.py` checks."""
+"""Operations whose acts `test_ack_page.py` checks."""
 WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewCrontab": "changes nothing",
