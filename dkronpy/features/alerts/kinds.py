@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from dkronpy.core.model.auth.activity import ObjectKind
 from dkronpy.core.model.outage import OWNER
+from dkronpy.core.values.differences import FieldValues
 from dkronpy.features.alerts.model.channel import ChannelRecord
 from dkronpy.features.alerts.model.notification import Absences, Alarm, Notification
 from dkronpy.features.alerts.model.silence import Silence
@@ -24,6 +26,11 @@ def channels_of(silence: Silence) -> tuple[str, ...]:
     return () if any("*" in name or name == OWNER for name in silence.channels) else silence.channels
 
 
+def _audited(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValues]:
+    """The explanation of who was told finds the end of a silence by its id in the audit log."""
+    return ObjectKind.SILENCE, silence.job, {"id": id}
+
+
 CHANNELS: Final = Named(
     "channels",
     ChannelRecord,
@@ -32,7 +39,9 @@ CHANNELS: Final = Named(
 NOTIFICATIONS: Final = Named("notifications", Notification, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT))
 """A message to one channel, and whether it was sent. Ids sort by the time when they were made."""
 SILENCES: Final = Named(
-    "silences", Silence, replace(SHARED, job=DeletedWithLast(jobs_of), channel=DeletedWithLast(channels_of))
+    "silences",
+    Silence,
+    replace(SHARED, job=DeletedWithLast(jobs_of, _audited), channel=DeletedWithLast(channels_of, _audited)),
 )
 """The leader deletes the silences that have ended."""
 ALARMS: Final = Quoted("alarms", Alarm, replace(LOCAL, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER))

@@ -5,17 +5,28 @@ from __future__ import annotations
 from collections.abc import Callable, Container
 from typing import NamedTuple
 
+from dkronpy.core.model.auth.activity import ObjectKind
+from dkronpy.core.values.differences import FieldValues
 from dkronpy.storage.catalog.kinds import DeletedWithLast, LifeCycle, OnDelete
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put
 
 
+class Orphan(NamedTuple):
+    """A record to delete, as the condition that nobody has changed it, and what the audit log says about it."""
+
+    guard: Guard
+    kind: ObjectKind
+    name: str
+    values: FieldValues
+
+
 class Cascade(NamedTuple):
     """`operations` belong in the commit of the deletion. `orphans` are further records to delete, of which there may be
-    any number. Each is given as the condition that nobody has changed it."""
+    any number."""
 
     operations: list[Operation]
-    orphans: list[Guard]
+    orphans: list[Orphan]
 
 
 def cascade(
@@ -37,7 +48,7 @@ def cascade(
                 if any(other != name and other in existing for other in names):
                     shared = True
                 else:
-                    found.orphans.append(Guard(kind.key(id), record.revision))
+                    found.orphans.append(Orphan(Guard(kind.key(id), record.revision), *rule.audited(id, record.value)))
     if shared:
         # Two deletions at the same time would each leave the record to the other. This makes one of them look again.
         found.operations.append(Put(mirror.keys.lineage, f"{mirror.revision} {name}".encode()))

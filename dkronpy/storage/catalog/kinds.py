@@ -13,8 +13,10 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
+from dkronpy.core.model.auth.activity import ObjectKind
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
+from dkronpy.core.values.differences import FieldValues
 
 # ---- The life cycle of a record.
 
@@ -64,9 +66,11 @@ class OnDelete(enum.Enum):
 
 @dataclass(frozen=True)
 class DeletedWithLast:
-    """The record is deleted together with the last of the jobs or channels that `names` returns for it."""
+    """The record is deleted together with the last of the jobs or channels that `names` returns for it.
+    `audited` gets its id and its value, and returns the kind, the name and the old values for its audit entry."""
 
     names: Callable[[Any], Sequence[str]]
+    audited: Callable[[str, Any], tuple[ObjectKind, str, FieldValues]]
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, Obj
 from dkronpy.core.model.job import Edit, Job, JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Deed, Receipt
 from dkronpy.core.values.differences import FieldValues, differences
-from dkronpy.storage.catalog.cascade import Cascade
+from dkronpy.storage.catalog.cascade import Cascade, Orphan
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
 from dkronpy.storage.catalog.mirror import EMPTY, Mirror, Versioned
@@ -193,20 +193,26 @@ class Writer:
                 return old, new
 
     async def _commit_deletion(
-        self, guards: Sequence[Guard], operations: Sequence[Operation], cascade: Cascade
+        self, guards: Sequence[Guard], operations: Sequence[Operation], cascade: Cascade, by: str
     ) -> int | None:
         """Commit the deletion of a job or a channel like `_commit`, with the records that depend on it.
 
         If they don't all fit into one commit, the excess goes first. A caller that fails midway can then try again,
         whereas nobody would come back for records that outlast the deletion."""
+
+        async def commit(batch: Sequence[Orphan], *more: Operation) -> int | None:
+            deletes = [Delete(one.guard.key) for one in batch]
+            entries = [self._audit(by, Action.DELETED, one.kind, one.name, old=one.values) for one in batch]
+            return await self._commit([*guards, *(one.guard for one in batch)], [*more, *deletes, *entries])
+
         operations = [*operations, *cascade.operations]
-        room = (MAX_PARTS - len(guards) - len(operations)) // 2  # each record takes a guard and an operation
+        room = (MAX_PARTS - len(guards) - len(operations)) // 3  # a guard, a deletion and an audit entry for each
         orphans = cascade.orphans
         while len(orphans) > room:
-            batch, orphans = orphans[:room], orphans[room:]
-            if await self._commit([*guards, *batch], [Delete(orphan.key) for orphan in batch]) is None:
+            if await commit(orphans[:room]) is None:
                 return None
-        return await self._commit([*guards, *orphans], [*operations, *(Delete(orphan.key) for orphan in orphans)])
+            orphans = orphans[room:]
+        return await commit(orphans, *operations)
 
     async def _commit(
         self, guards: Sequence[Guard], operations: Sequence[Operation], deed: Deed | None = None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from dkronpy.features.alerts.store.silences import audited_silences
 from dkronpy.features.dashboard.model import MAX_VIEWS
 from tests.integration.api.conftest import create
 from tests.integration.api.features.test_silences import read, silence
@@ -57,3 +58,12 @@ async def test_a_silence_goes_if_all_its_jobs_are_deleted_at_the_same_time(node,
         await silence(api, "1h", jobs=jobs.split(), reason=jobs)
     await asyncio.gather(*(node.catalog.jobs.delete(name, by="test") for name in ("a", "b")))
     assert await reasons(api) == {"a c"}
+
+
+async def test_the_audit_log_knows_when_a_silence_went_with_its_channel(node, api):
+    await send(api, "PUT", "/v1/channels/x", webhook={"url": "https://example.com/hook"})
+    made = await silence(api, "1h", channels=["x"])
+    node.now = node.catalog.now() + 1
+    await send(api, "DELETE", "/v1/channels/x")
+    entries = [stored.value for _, stored in sorted(node.mirror.activity.items())]
+    assert audited_silences(one for one in entries if one.kind == "silence")[made["id"]].until == node.now

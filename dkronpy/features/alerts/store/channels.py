@@ -183,7 +183,7 @@ class Channels(SealedRecords[ChannelRecord]):
             lineage = await self._lineage()
             check(None)  # the mirror may have changed meanwhile
             dependent = cascade(self._mirror, name, self._mirror.table(CHANNELS), lambda life_cycle: life_cycle.channel)
-            return await self._commit_deletion([*guards, lineage], operations, dependent)
+            return await self._commit_deletion([*guards, lineage], operations, dependent, by)
 
         old, _ = await self._put(name, check, by=by, commit=commit)
         return old

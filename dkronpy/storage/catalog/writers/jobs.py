@@ -227,7 +227,7 @@ class Jobs(Writer):
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
             dependent = cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
-            if await self._commit_deletion(guards, operations, dependent) is not None:
+            if await self._commit_deletion(guards, operations, dependent, by) is not None:
                 return current
 
     async def edits(self, name: str) -> list[Edit]:
