@@ -1,18 +1,24 @@
-"""Durations and sizes as text."""
+"""Defines the units of time, and converts durations and sizes to and from text."""
 
 from __future__ import annotations
 
 import functools
 import re
-from typing import Final
+from typing import Final, TypeAlias
+
+TimeNs: TypeAlias = int
+"""A point in time in nanoseconds. It counts from the Unix epoch, unless its description names a monotonic clock."""
+DurationNs: TypeAlias = int
+"""A length of time in nanoseconds."""
+
+MILLISECOND: Final[DurationNs] = 1_000_000
+SECOND: Final[DurationNs] = 1_000 * MILLISECOND
+MINUTE: Final[DurationNs] = 60 * SECOND
+HOUR: Final[DurationNs] = 60 * MINUTE
+DAY: Final[DurationNs] = 24 * HOUR
 
 # ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what people write.
 
-SECOND: Final = 1_000_000_000
-MINUTE: Final = 60 * SECOND
-HOUR: Final = 60 * MINUTE
-DAY: Final = 24 * HOUR
-"""Nanoseconds in a second."""
 _DURATION_UNITS: Final = {
     "ns": 1,
     "us": 1_000,
