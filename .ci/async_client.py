@@ -1,7 +1,4 @@
-"""Writes the asynchronous client, dkronpy/client/aio.py, from dkronpy/client/api.py: each route is written once.
-
-python .ci/async_client.py
-"""
+"""Generates the asynchronous client, dkronpy/client/aio.py, from dkronpy/client/api.py. Run it after editing api.py."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ import sys
 from pathlib import Path
 
 CLIENT = Path(__file__).parent.parent / "dkronpy" / "client"
-HEADER = '"""The asynchronous client, written by `.ci/async_client.py` from `api.py`: edit that one."""\n'
+HEADER = '"""The asynchronous client, which `.ci/async_client.py` generates from `api.py`. Do not edit it."""\n'
 NAMES = {
     "Client": "AsyncClient",
     "Transport": "AsyncTransport",
@@ -20,13 +17,13 @@ NAMES = {
     "__exit__": "__aexit__",
 }
 MODULES = {"AsyncTransport": "dkronpy.client.aio_transport"}
-"""New names that come from another module than the old ones."""
+"""The asynchronous names that must be imported from another module than their synchronous originals."""
 PLAIN = {"__init__", "stale_since", "url"}
-"""Methods that ask nothing of the server."""
+"""These methods send no request, so they don't become coroutines."""
 
 
 class Rewrite(ast.NodeTransformer):
-    """A class whose methods ask a server → the same with coroutines."""
+    """Turns the methods of `Client` into coroutines, and awaits their calls to the transport and to `methods`."""
 
     def __init__(self, methods: set[str]) -> None:
         self._methods = methods
@@ -34,9 +31,10 @@ class Rewrite(ast.NodeTransformer):
     def visit_FunctionDef(self, node: ast.FunctionDef) -> ast.AST:
         self.generic_visit(node)
         name = NAMES.get(node.name, node.name)
-        kind = ast.FunctionDef if node.name in PLAIN or not node.args.args or node.args.args[0].arg != "self" else None
+        is_method = node.args.args and node.args.args[0].arg == "self"
+        kind = ast.AsyncFunctionDef if is_method and node.name not in PLAIN else ast.FunctionDef
         fields = {field: getattr(node, field) for field in node._fields}
-        return (kind or ast.AsyncFunctionDef)(**{**fields, "name": name})
+        return kind(**{**fields, "name": name})
 
     def visit_Call(self, node: ast.Call) -> ast.AST:
         self.generic_visit(node)
@@ -58,10 +56,11 @@ class Rewrite(ast.NodeTransformer):
     def visit_Expr(self, node: ast.Expr) -> ast.AST:
         self.generic_visit(node)
         match node.value:
-            case ast.YieldFrom(value=found):
+            case ast.YieldFrom(value=iterable):
+                # An asynchronous generator can't use `yield from`.
                 item = ast.Name("item", ast.Store())
-                loop = ast.AsyncFor if isinstance(found, ast.Call) else ast.For
-                return loop(item, found, [ast.Expr(ast.Yield(ast.Name("item", ast.Load())))], [])
+                loop = ast.AsyncFor if isinstance(iterable, ast.Call) else ast.For
+                return loop(item, iterable, [ast.Expr(ast.Yield(ast.Name("item", ast.Load())))], [])
             case _:
                 return node
 
@@ -87,13 +86,13 @@ class Rewrite(ast.NodeTransformer):
         return node
 
     def visit_ImportFrom(self, node: ast.ImportFrom) -> list[ast.AST]:
-        """Import each name by itself. Ruff joins those of one module again."""
+        """Give each name an import statement of its own. Ruff merges them again."""
         names = [ast.alias(NAMES.get(alias.name, alias.name), alias.asname) for alias in node.names]
         return [ast.ImportFrom(MODULES.get(alias.name, node.module), [alias], node.level) for alias in names]
 
 
 def generated() -> str:
-    """The text of the asynchronous client."""
+    """Return the source code of the asynchronous client."""
     tree = ast.parse((CLIENT / "api.py").read_text())
     (client,) = (node for node in tree.body if isinstance(node, ast.ClassDef))
     methods = {node.name for node in client.body if isinstance(node, ast.FunctionDef)}
@@ -102,7 +101,7 @@ def generated() -> str:
         for node in client.body
         if isinstance(node, ast.FunctionDef) and any(isinstance(i, ast.Yield | ast.YieldFrom) for i in ast.walk(node))
     }
-    tree.body = tree.body[1:]  # its docstring
+    tree.body = tree.body[1:]  # HEADER replaces the module's docstring
     text = HEADER + "\n" + ast.unparse(ast.fix_missing_locations(Rewrite(methods - iterators).visit(tree)))
     for command in (("check", "--fix", "--select", "I", "-q"), ("format", "-q")):
         ruff = [sys.executable, "-m", "ruff", *command, "--stdin-filename", str(CLIENT / "aio.py"), "-"]

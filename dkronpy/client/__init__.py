@@ -188,7 +188,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> object:
-    """Import the rest only when it is used: `AsyncClient` with aiohttp, and the types of the API's objects."""
+    """Import `AsyncClient`, which needs aiohttp, and the types of the API's objects only when they are first used."""
     from importlib import import_module
 
     if name in ("certificates", "errors", "pieces", "shapes", "waiting"):  # earlier releases always imported these

@@ -1,4 +1,4 @@
-"""The asynchronous client, written by `.ci/async_client.py` from `api.py`: edit that one."""
+"""The asynchronous client, which `.ci/async_client.py` generates from `api.py`. Do not edit it."""
 
 from __future__ import annotations
 
@@ -15,66 +15,10 @@ from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreac
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Mapping, Sequence
 
-    from dkronpy.client.shapes import (
-        Act,
-        Applied,
-        Backfill,
-        BackfillAnswer,
-        Calendar,
-        Caller,
-        ChangedChannel,
-        Channel,
-        ClusterSettings,
-        ClusterStore,
-        ComingOverlaps,
-        Comparison,
-        ComparisonDetails,
-        ConcurrencyGroup,
-        CrontabPreview,
-        Day,
-        Drill,
-        DrillResult,
-        ExcludedTime,
-        Execution,
-        Executor,
-        Explanation,
-        Fire,
-        Folder,
-        GraphJob,
-        Job,
-        JoinCommand,
-        KeyReport,
-        Leaver,
-        Link,
-        Member,
-        Move,
-        NodeImpact,
-        Notification,
-        Notifier,
-        Pause,
-        Peer,
-        Recipients,
-        Retention,
-        Role,
-        RunResult,
-        SavedView,
-        Secret,
-        Session,
-        Silence,
-        Standby,
-        TimelinePage,
-        TimelinePreview,
-        Token,
-        Trigger,
-        Untagged,
-        UntaggedChoice,
-        WhatIf,
-    )
+    from dkronpy.client import shapes
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
-_REPEAT_AFTER: Final = (0.1, 1.0, 2.0)
-"Seconds before each repetition of a request with an Idempotency-Key."
-_BEFORE_KEYS: Final = frozenset({"0.1.0", "0.2.0"})
-"The releases that ignore such a key."
+_RETRY_DELAYS_SECONDS: Final = (0.1, 1.0, 2.0)
+_RELEASES_WITHOUT_IDEMPOTENCY: Final = frozenset({"0.1.0", "0.2.0"})
 
 
 class AsyncClient:
@@ -84,8 +28,12 @@ class AsyncClient:
     token. `timeout` (s) limits connecting and each wait for data.
 
     For `https`, `ca_file` names the authorities to trust instead of the system's, and `cert_file` and `key_file` the
-    client's certificate, all in PEM. None means what $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE and $DKRON_API_KEY_FILE
-    name; an empty text means none.
+    client's certificate, all in PEM. They default to $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE and $DKRON_API_KEY_FILE.
+    An empty text means no file.
+
+    A *fire* is a time at which a job is due. It starts a *run*, which is identified by its `group` number and has an
+    *execution* for each node and attempt. A *shadow* is a job whose fires start nothing, because it is being migrated
+    and its *old scheduler* still runs it. docs/concepts.md defines all terms.
 
     All methods may raise `Unreachable`, `Refused` or a subclass of them."""
 
@@ -123,55 +71,55 @@ class AsyncClient:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def jobs(self, query: Mapping[str, str] | None = None) -> list[Job]:
+    async def jobs(self, query: Mapping[str, str] | None = None) -> list[shapes.Job]:
         """Return all jobs. `query` filters and sorts them: `search`, `status`, `disabled`, `tags[k]`, `_sort`, …"""
-        return await self._ask("GET", "/v1/jobs", query=query)
+        return await self._request("GET", "/v1/jobs", query=query)
 
-    async def search(self, words: str, limit: int = 10) -> list[Job]:
+    async def search(self, words: str, limit: int = 10) -> list[shapes.Job]:
         """Return the jobs that have all these words, the best first."""
-        return await self._ask("GET", "/v1/search", query={"search": words, "limit": str(limit)})
+        return await self._request("GET", "/v1/search", query={"search": words, "limit": str(limit)})
 
-    async def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[Folder]:
+    async def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[shapes.Folder]:
         """Return the folders into which jobs can be sorted `by` their `name`, `owner`, `tag`, `group`, `calendar` or
         `metadata[KEY]`. `query` filters the jobs as in `jobs`."""
-        return (await self._ask("GET", "/v1/folders", query={**(query or {}), "by": by}))[by]
+        return (await self._request("GET", "/v1/folders", query={**(query or {}), "by": by}))[by]
 
     async def zones(self) -> dict[str, str]:
-        """Return the time zones of the jobs that have one of their own."""
-        return await self._ask("GET", "/v1/zones")
+        """Return the time zone of each job that sets its own."""
+        return await self._request("GET", "/v1/zones")
 
-    async def job(self, name: str) -> Job:
+    async def job(self, name: str) -> shapes.Job:
         return (await self.read_job(name))[0]
 
-    async def read_job(self, name: str) -> tuple[Job, str]:
+    async def read_job(self, name: str) -> tuple[shapes.Job, str]:
         """Return a job and its entity tag, which `put_job` accepts."""
-        job, headers, _ = await self._http.request("GET", _job(name))
+        job, headers, _ = await self._http.request("GET", _job_path(name))
         return (job, headers.get("ETag", ""))
 
-    async def put_job(self, job: Mapping[str, Any], *, etag: str = "", create: bool = False) -> Job:
+    async def put_job(self, job: Mapping[str, Any], *, etag: str = "", create: bool = False) -> shapes.Job:
         """Create or replace a job. With `etag`, raise `Conflict` if the job has changed since it was read; with
         `create`, if it already exists."""
         headers = {**({"If-Match": etag} if etag else {}), **({"If-None-Match": "*"} if create else {})}
-        return await self._ask("PUT", _job(str(job["name"])), body=job, headers=headers)
+        return await self._request("PUT", _job_path(str(job["name"])), body=job, headers=headers)
 
-    async def delete_job(self, name: str) -> Job:
-        return await self._ask("DELETE", _job(name))
+    async def delete_job(self, name: str) -> shapes.Job:
+        return await self._request("DELETE", _job_path(name))
 
     async def changes(self, name: str) -> list[dict[str, Any]]:
         """Return the changes of a job's definition, newest first: `at`, `by`, `action`, `changes` and the `job`."""
-        return await self._ask("GET", f"{_job(name)}/changes")
+        return await self._request("GET", f"{_job_path(name)}/changes")
 
-    async def take_job(self, name: str) -> Job:
+    async def take_job(self, name: str) -> shapes.Job:
         """Take over a job that a directory on the servers defines, so that the API can change it."""
-        return await self._ask("PATCH", _job(name), query={"take": "true"}, body={})
+        return await self._request("PATCH", _job_path(name), query={"take": "true"}, body={})
 
-    async def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> Job:
+    async def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> shapes.Job:
         """Disable an enabled job, or enable a disabled one."""
-        return await self._post_once(f"{_job(name)}/toggle", None, idempotency_key)
+        return await self._post_once(f"{_job_path(name)}/toggle", None, idempotency_key)
 
-    async def set_shadow(self, name: str, shadow: bool) -> Job:
-        """Make a job a shadow, or let it run. Its old scheduler, if it has one, is not told."""
-        return await self._ask("PATCH", _job(name), body={"shadow": shadow})
+    async def set_shadow(self, name: str, shadow: bool) -> shapes.Job:
+        """Make a job a shadow, or let it run. This changes nothing in the job's old scheduler."""
+        return await self._request("PATCH", _job_path(name), body={"shadow": shadow})
 
     async def run_job(
         self,
@@ -196,10 +144,10 @@ class AsyncClient:
             "description": description,
         }
         body = {name: value for name, value in given.items() if value is not None}
-        answer = await self._post_once(f"{_job(name)}/run", body or None, idempotency_key)
-        return int(answer["run"]["group"])
+        response = await self._post_once(f"{_job_path(name)}/run", body or None, idempotency_key)
+        return int(response["run"]["group"])
 
-    async def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> RunResult:
+    async def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:
         """Wait until a run, such as the one that `run_job` returned, has ended on all its nodes, including retries.
 
         Raises TimeoutError if that takes more than `timeout` seconds. Continues when a server restarts; raises
@@ -214,107 +162,109 @@ class AsyncClient:
                 pause = waiting.failed(error)
             await self._http.sleep(pause)
 
-    async def run_result(self, job: str, run: int | str, *, output: bool = True) -> RunResult:
+    async def run_result(self, job: str, run: int | str, *, output: bool = True) -> shapes.RunResult:
         """Return how far a run has come, and its executions, with or without their output. Every run is found from the
         moment it is triggered."""
         query = None if output else {"output_size_limit": "0"}
-        return await self._ask("GET", f"{_job(job)}/runs/{quote(str(run), safe='')}", query=query)
+        return await self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}", query=query)
 
     async def ask_backfill(
         self, name: str, wanted: Mapping[str, Any], *, idempotency_key: str | None = None
-    ) -> BackfillAnswer:
-        """Start a backfill with the fields `from`, `to`, `policy` and `parallel`. With `dry_run`, only return the fires
-        that it would run."""
-        return await self._post_once(f"{_job(name)}/backfill", wanted, idempotency_key)
+    ) -> shapes.BackfillAnswer:
+        """Run a job for past fires. `wanted` has the fields `from`, `to`, `policy` and `parallel`. If it has `dry_run`,
+        only return the fires that would run."""
+        return await self._post_once(f"{_job_path(name)}/backfill", wanted, idempotency_key)
 
-    async def comparisons(self, *, agreed_for: str = "") -> list[Comparison]:
-        """Return how jobs compare with their old schedulers, the worst first. A job is green once they have agreed for
-        a duration such as `7d`, which is the default."""
-        return await self._ask("GET", "/v1/comparisons", query={"agreed_for": agreed_for})
+    async def comparisons(self, *, agreed_for: str = "") -> list[shapes.Comparison]:
+        """Return how each job's fires compare with its old scheduler's runs, the worst first. A job has the status
+        `green` once both have agreed for the duration `agreed_for`, by default `7d`."""
+        return await self._request("GET", "/v1/comparisons", query={"agreed_for": agreed_for})
 
-    async def comparison(self, name: str, *, agreed_for: str = "") -> ComparisonDetails:
+    async def comparison(self, name: str, *, agreed_for: str = "") -> shapes.ComparisonDetails:
         """Return one job's comparison, with each machine and the newest differences."""
-        return await self._ask("GET", f"{_job(name)}/comparison", query={"agreed_for": agreed_for})
+        return await self._request("GET", f"{_job_path(name)}/comparison", query={"agreed_for": agreed_for})
 
     async def add_observations(self, observations: Sequence[Mapping[str, Any]]) -> None:
-        """Have the cluster compare jobs with runs from a copy of their old schedulers' records."""
-        await self._ask("POST", "/v1/comparisons", body={"observations": observations})
+        """Submit runs that were read from an old scheduler's log, so that the cluster compares jobs with them."""
+        await self._request("POST", "/v1/comparisons", body={"observations": observations})
 
-    async def backfills(self) -> list[Backfill]:
+    async def backfills(self) -> list[shapes.Backfill]:
         """Return the newest backfill of each job that has had one, the latest first."""
-        return await self._ask("GET", "/v1/backfills")
+        return await self._request("GET", "/v1/backfills")
 
-    async def cancel_backfill(self, name: str) -> Backfill:
+    async def cancel_backfill(self, name: str) -> shapes.Backfill:
         """Start no more fires of a job's backfill. Runs in flight continue."""
-        return await self._ask("DELETE", f"{_job(name)}/backfill")
+        return await self._request("DELETE", f"{_job_path(name)}/backfill")
 
     async def refresh_comparisons(self) -> str:
         """Have the cluster ask the old schedulers now, and wait for that, at most 15 s. Return why the comparisons may
         not be current; "" if they are."""
-        return (await self._ask("POST", "/v1/comparisons/refresh"))["lacking"]
+        return (await self._request("POST", "/v1/comparisons/refresh"))["lacking"]
 
     async def set_counterpart(self, name: str, counterpart: Mapping[str, Any]) -> None:
-        """Say where a job's old scheduler has it. The cluster then compares the two."""
-        await self._ask("PUT", f"{_job(name)}/counterpart", body=dict(counterpart))
+        """Link a job to its definition in the old scheduler. The cluster then compares the two."""
+        await self._request("PUT", f"{_job_path(name)}/counterpart", body=dict(counterpart))
 
     async def forget_counterpart(self, name: str) -> None:
         """Stop comparing a job with its old scheduler."""
-        await self._ask("DELETE", f"{_job(name)}/counterpart")
+        await self._request("DELETE", f"{_job_path(name)}/counterpart")
 
-    async def moves(self) -> list[Move]:
-        """Return the jobs that have an old scheduler, and who runs them."""
-        return await self._ask("GET", "/v1/moves")
+    async def moves(self) -> list[shapes.Move]:
+        """Return the migration state of each job that has an old scheduler, including which side runs it."""
+        return await self._request("GET", "/v1/moves")
 
-    async def take_over(self, name: str, *, by_hand: bool = False) -> Move:
-        """Have a shadow stopped at its old scheduler and run here. Returns at once; `moves` shows the progress. With
-        `by_hand`, its fires only wait until `finish_switch`."""
-        return await self._ask("POST", f"{_job(name)}/take", body={"by_hand": by_hand})
+    async def take_over(self, name: str, *, by_hand: bool = False) -> shapes.Move:
+        """Start the cutover of a shadow: stop it in its old scheduler and run it here. `moves` shows the progress. With
+        `by_hand`, you stop it there yourself, and its fires wait until you call `finish_switch`."""
+        return await self._request("POST", f"{_job_path(name)}/take", body={"by_hand": by_hand})
 
-    async def give_back(self, name: str, *, by_hand: bool = False) -> Move:
-        """Have a job returned to its old scheduler, as `take_over` takes it."""
-        return await self._ask("POST", f"{_job(name)}/give-back", body={"by_hand": by_hand})
+    async def give_back(self, name: str, *, by_hand: bool = False) -> shapes.Move:
+        """Start to roll a job back to its old scheduler. This is the reverse of `take_over`."""
+        return await self._request("POST", f"{_job_path(name)}/give-back", body={"by_hand": by_hand})
 
-    async def finish_switch(self, name: str, *, at: str | None = None) -> Move:
-        """End a switch by hand. `at` is when the job was stopped or started there; the default is now."""
-        return await self._ask("POST", f"{_job(name)}/switch", body={"at": at})
+    async def finish_switch(self, name: str, *, at: str | None = None) -> shapes.Move:
+        """Complete a manual cutover or rollback. `at` is when you changed the old scheduler; the default is now."""
+        return await self._request("POST", f"{_job_path(name)}/switch", body={"at": at})
 
-    async def cancel_switch(self, name: str) -> Move:
-        """Call off a switch that has not begun, or one by hand."""
-        return await self._ask("DELETE", f"{_job(name)}/switch")
+    async def cancel_switch(self, name: str) -> shapes.Move:
+        """Cancel a cutover or rollback that is manual or has not begun."""
+        return await self._request("DELETE", f"{_job_path(name)}/switch")
 
-    async def graph(self, name: str | None = None) -> list[GraphJob]:
+    async def graph(self, name: str | None = None) -> list[shapes.GraphJob]:
         """Return the jobs that have parents or dependents. With a name, return only that job and those connected with
         it."""
-        path = f"{_job(name)}/graph" if name else "/v1/graph"
-        return (await self._ask("GET", path))["jobs"]
+        path = f"{_job_path(name)}/graph" if name else "/v1/graph"
+        return (await self._request("GET", path))["jobs"]
 
-    async def triggers(self, job: str = "") -> list[Trigger]:
+    async def triggers(self, job: str = "") -> list[shapes.Trigger]:
         """Return the triggers of one job, or of all jobs, whose runs have not started. The earliest is first."""
-        return await self._ask("GET", f"{_job(job)}/triggers" if job else "/v1/triggers")
+        return await self._request("GET", f"{_job_path(job)}/triggers" if job else "/v1/triggers")
 
-    async def cancel_trigger(self, job: str, group: int | str) -> Trigger:
+    async def cancel_trigger(self, job: str, group: int | str) -> shapes.Trigger:
         """Cancel a trigger whose run has not started, and return it."""
-        return await self._ask("DELETE", f"{_job(job)}/triggers/{quote(str(group), safe='')}")
+        return await self._request("DELETE", f"{_job_path(job)}/triggers/{_escape(str(group))}")
 
-    async def create_link(self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Link:
-        """Create a signed link. `body` has the fields of the route. Only this response contains the link's `path`."""
-        return await self._post_once(f"{_job(job)}/links", body, idempotency_key)
+    async def create_link(
+        self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None
+    ) -> shapes.Link:
+        """Create a signed URL that runs a job without a token. Only this response contains its `path`."""
+        return await self._post_once(f"{_job_path(job)}/links", body, idempotency_key)
 
-    async def links(self, job: str = "") -> list[Link]:
+    async def links(self, job: str = "") -> list[shapes.Link]:
         """Return the signed links of one job, or of all jobs, without their paths."""
-        return await self._ask("GET", f"{_job(job)}/links" if job else "/v1/links")
+        return await self._request("GET", f"{_job_path(job)}/links" if job else "/v1/links")
 
-    async def revoke_link(self, job: str, link: str) -> Link:
+    async def revoke_link(self, job: str, link: str) -> shapes.Link:
         """Revoke a link, and return it as it was."""
-        return await self._ask("DELETE", f"{_job(job)}/links/{quote(link, safe='')}")
+        return await self._request("DELETE", f"{_job_path(job)}/links/{_escape(link)}")
 
-    async def take_link(self, job: str, link: str) -> Link:
+    async def take_link(self, job: str, link: str) -> shapes.Link:
         """Take a link over, so that it no longer ends with its owner but with the caller. Its URL stays the same."""
-        return await self._ask("PUT", f"{_job(job)}/links/{quote(link, safe='')}/owner")
+        return await self._request("PUT", f"{_job_path(job)}/links/{_escape(link)}/owner")
 
     async def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
-        await self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
+        await self._request("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
 
     async def apply(
         self,
@@ -324,7 +274,7 @@ class AsyncClient:
         calendars: Mapping[str, Mapping[str, Any]] | None = None,
         channels: Sequence[str] = (),
         secrets: Sequence[str] = (),
-    ) -> list[Applied]:
+    ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels` and `secrets` that
@@ -336,303 +286,320 @@ class AsyncClient:
             body["channels"] = channels
         if secrets:
             body["secrets"] = secrets
-        return await self._ask("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
+        return await self._request(
+            "POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"}
+        )
 
-    async def what_if(self, question: Mapping[str, Any]) -> WhatIf:
+    async def what_if(self, question: Mapping[str, Any]) -> shapes.WhatIf:
         """Return what a change would do to the runs of a period, and write nothing. The `question` may have `jobs`,
         `calendars`, `deleted_jobs`, `deleted_calendars`, `timezone`, `away`, `from`, `to` and `busiest`."""
-        return await self._ask(
+        return await self._request(
             "POST", "/v1/whatif", body=encoded(question), headers={"Content-Type": "application/json"}
         )
 
-    async def timeline(self, query: Mapping[str, str] | None = None) -> TimelinePage:
-        """Return past runs and fires to come as bars. The `query` may have `by` (job, node or group), `from`, `to`,
+    async def timeline(self, query: Mapping[str, str] | None = None) -> shapes.TimelinePage:
+        """Return past and upcoming runs for a chart. The `query` may have `by` (job, node or group), `from`, `to`,
         `cells`, `search`, `job`, `node`, `group`, `offset` and `limit`."""
-        return await self._ask("GET", "/v1/timeline", query=query)
+        return await self._request("GET", "/v1/timeline", query=query)
 
-    async def coming_overlaps(self, query: Mapping[str, str] | None = None) -> ComingOverlaps:
+    async def coming_overlaps(self, query: Mapping[str, str] | None = None) -> shapes.ComingOverlaps:
         """Return where jobs will overlap if they take their usual time. The `query` may have `from`, `to`, `search`,
         `job`, `node` and `group`."""
-        return await self._ask("GET", "/v1/timeline/overlaps", query=query)
+        return await self._request("GET", "/v1/timeline/overlaps", query=query)
 
-    async def preview_timeline(self, job: str, fire: str, to: str) -> TimelinePreview:
+    async def preview_timeline(self, job: str, fire: str, to: str) -> shapes.TimelinePreview:
         """Return the job's schedule and overlaps if one of its fires moved `to` another time (both in RFC 3339), and
         write nothing."""
-        return await self._ask("POST", "/v1/timeline/preview", body={"job": job, "fire": fire, "to": to})
+        return await self._request("POST", "/v1/timeline/preview", body={"job": job, "fire": fire, "to": to})
 
-    async def next_fires(self, name: str, count: int) -> list[Fire]:
-        return (await self._ask("GET", f"{_job(name)}/next", query={"count": str(count)}))["fires"]
+    async def next_fires(self, name: str, count: int) -> list[shapes.Fire]:
+        return (await self._request("GET", f"{_job_path(name)}/next", query={"count": str(count)}))["fires"]
 
-    async def preview(self, definition: Mapping[str, Any], *, count: int = 5) -> list[Fire]:
+    async def preview(self, definition: Mapping[str, Any], *, count: int = 5) -> list[shapes.Fire]:
         """Return the next fires for the scheduling fields of a job, which need not exist."""
         body = {**definition, "count": count}
-        return (await self._ask("POST", "/v1/schedule/preview", body=body))["fires"]
+        return (await self._request("POST", "/v1/schedule/preview", body=body))["fires"]
 
-    async def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> CrontabPreview:
+    async def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> shapes.CrontabPreview:
         """Return the jobs that the lines of a crontab would become, and write nothing. The `options` may have `system`,
         `cron`, `user`, `timezone`, `tags`, `owner`, `prefix` and `names`."""
-        return await self._ask("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
+        return await self._request("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
 
-    async def explain(self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0) -> Explanation:
+    async def explain(
+        self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0
+    ) -> shapes.Explanation:
         """Explain why a job ran, did not run, ran late or will run `at` a time (RFC 3339; default: its next fire).
 
         If nothing happened in that second, `minute` looks in the whole minute. `around` is the number of fires and runs
         that are described before and after that time."""
         query = {"minute": str(minute).lower(), "around": str(around)}
-        return await self._ask("GET", f"{_job(name)}/explain", query={**query, "at": at} if at else query)
+        return await self._request("GET", f"{_job_path(name)}/explain", query={**query, "at": at} if at else query)
 
-    async def executors(self) -> list[Executor]:
+    async def executors(self) -> list[shapes.Executor]:
         """Return what jobs can run, and the nodes that can run it."""
-        return await self._ask("GET", "/v1/executors")
+        return await self._request("GET", "/v1/executors")
 
-    async def executor(self, name: str) -> Executor:
-        return await self._ask("GET", f"/v1/executors/{quote(name, safe='')}")
+    async def executor(self, name: str) -> shapes.Executor:
+        return await self._request("GET", f"/v1/executors/{_escape(name)}")
 
     async def put_record(self, job: str, record: str, fields: Mapping[str, Any]) -> None:
         """Report a run of a job with the executor `external`. `record` is the id that the sender gave it. Later reports
         of the same run add what they know."""
-        await self._ask("PUT", _record(job, record), body=fields)
+        await self._request("PUT", _record_path(job, record), body=fields)
 
     async def put_record_output(self, job: str, record: str, offset: int, data: bytes) -> None:
-        """Add to the output of a run that runs elsewhere, from byte `offset` on."""
-        await self._ask("PUT", f"{_record(job, record)}/output", query={"offset": str(offset)}, body=data)
+        """Append to the output of an external run, from byte `offset` on."""
+        await self._request("PUT", f"{_record_path(job, record)}/output", query={"offset": str(offset)}, body=data)
 
     async def ping_url(self, job: str, *, renew: bool = False) -> dict[str, str]:
-        """Return the `path` of the URL at which a job that runs elsewhere reports its runs without a token, and the
+        """Return the `path` of the URL at which an external job reports its runs without a token, and the
         whole `url` if the server knows it. `renew` replaces it by a new one."""
-        return await self._ask("POST" if renew else "GET", f"{_job(job)}/ping")
+        return await self._request("POST" if renew else "GET", f"{_job_path(job)}/ping")
 
-    async def groups(self) -> list[ConcurrencyGroup]:
+    async def groups(self) -> list[shapes.ConcurrencyGroup]:
         """Return all concurrency groups that are defined or that jobs name."""
-        return await self._ask("GET", "/v1/groups")
+        return await self._request("GET", "/v1/groups")
 
-    async def group(self, name: str) -> ConcurrencyGroup:
-        return await self._ask("GET", f"/v1/groups/{quote(name, safe='')}")
+    async def group(self, name: str) -> shapes.ConcurrencyGroup:
+        return await self._request("GET", f"/v1/groups/{_escape(name)}")
 
     async def define_group(
         self, name: str, places: int, description: str = "", *, take: bool = False
-    ) -> ConcurrencyGroup:
-        """Create or change a concurrency group. `take` takes over a group that a directory on the servers defines."""
+    ) -> shapes.ConcurrencyGroup:
+        """Create or change a group that allows `places` runs at once. `take` takes over a group that a directory on the
+        servers defines."""
         body = {"max": places, "description": description}
         query = {"take": "true"} if take else None
-        return await self._ask("PUT", f"/v1/groups/{quote(name, safe='')}", query=query, body=body)
+        return await self._request("PUT", f"/v1/groups/{_escape(name)}", query=query, body=body)
 
-    async def undefine_group(self, name: str, *, take: bool = False) -> ConcurrencyGroup:
+    async def undefine_group(self, name: str, *, take: bool = False) -> shapes.ConcurrencyGroup:
         """Delete a group's definition, and return the group as it was. `take` allows this even if a directory on the
         servers defines it."""
         query = {"take": "true"} if take else None
-        return await self._ask("DELETE", f"/v1/groups/{quote(name, safe='')}", query=query)
+        return await self._request("DELETE", f"/v1/groups/{_escape(name)}", query=query)
 
-    async def views(self) -> list[SavedView]:
-        return await self._ask("GET", "/v1/views")
+    async def views(self) -> list[shapes.SavedView]:
+        return await self._request("GET", "/v1/views")
 
-    async def put_view(self, name: str, address: str) -> SavedView:
+    async def put_view(self, name: str, address: str) -> shapes.SavedView:
         """Save an address of the dashboard, such as `#/jobs?status=outage`, for everybody."""
-        return await self._ask("PUT", f"/v1/views/{quote(name, safe='')}", body={"address": address})
+        return await self._request("PUT", f"/v1/views/{_escape(name)}", body={"address": address})
 
-    async def delete_view(self, name: str) -> SavedView:
-        return await self._ask("DELETE", f"/v1/views/{quote(name, safe='')}")
+    async def delete_view(self, name: str) -> shapes.SavedView:
+        return await self._request("DELETE", f"/v1/views/{_escape(name)}")
 
-    async def calendars(self) -> list[Calendar]:
-        return await self._ask("GET", "/v1/calendars")
+    async def calendars(self) -> list[shapes.Calendar]:
+        return await self._request("GET", "/v1/calendars")
 
-    async def calendar(self, name: str) -> Calendar:
-        return await self._ask("GET", f"/v1/calendars/{quote(name, safe='')}")
+    async def calendar(self, name: str) -> shapes.Calendar:
+        return await self._request("GET", f"/v1/calendars/{_escape(name)}")
 
-    async def calendar_times(self, name: str, *, count: int = 5) -> list[ExcludedTime]:
+    async def calendar_times(self, name: str, *, count: int = 5) -> list[shapes.ExcludedTime]:
         """Return the next times that a calendar excludes, within a year."""
         query = {"count": str(count)}
-        return (await self._ask("GET", f"/v1/calendars/{quote(name, safe='')}/times", query=query))["times"]
+        return (await self._request("GET", f"/v1/calendars/{_escape(name)}/times", query=query))["times"]
 
-    async def preview_calendar(self, calendar: Mapping[str, Any], *, count: int = 5) -> list[ExcludedTime]:
-        """Return the next times that a calendar would exclude, which need not exist."""
-        return (await self._ask("POST", "/v1/calendar/preview", query={"count": str(count)}, body=calendar))["times"]
+    async def preview_calendar(self, calendar: Mapping[str, Any], *, count: int = 5) -> list[shapes.ExcludedTime]:
+        """Return the next times that a calendar would exclude. The calendar need not exist."""
+        return (await self._request("POST", "/v1/calendar/preview", query={"count": str(count)}, body=calendar))[
+            "times"
+        ]
 
-    async def put_calendar(self, name: str, calendar: Mapping[str, Any]) -> Calendar:
+    async def put_calendar(self, name: str, calendar: Mapping[str, Any]) -> shapes.Calendar:
         """Create or replace a calendar. The change applies to fires from now on."""
-        return await self._ask("PUT", f"/v1/calendars/{quote(name, safe='')}", body=calendar)
+        return await self._request("PUT", f"/v1/calendars/{_escape(name)}", body=calendar)
 
-    async def delete_calendar(self, name: str) -> Calendar:
+    async def delete_calendar(self, name: str) -> shapes.Calendar:
         """Delete a calendar, and return it as it was. Raises `Conflict` while jobs name it."""
-        return await self._ask("DELETE", f"/v1/calendars/{quote(name, safe='')}")
+        return await self._request("DELETE", f"/v1/calendars/{_escape(name)}")
 
-    async def secrets(self) -> list[Secret]:
+    async def secrets(self) -> list[shapes.Secret]:
         """Return the secrets that your roles cover, without their values."""
-        return await self._ask("GET", "/v1/secrets")
+        return await self._request("GET", "/v1/secrets")
 
     async def put_secret(
         self, name: str, value: str | None = None, *, description: str | None = None, create: bool = False
-    ) -> Secret:
+    ) -> shapes.Secret:
         """Create or change a secret. What is None stays as it is. With `create`, raise `Conflict` if it exists."""
         headers = {"If-None-Match": "*"} if create else {}
         body = {"value": value, "description": description}
-        return await self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body, headers=headers)
+        return await self._request("PUT", f"/v1/secrets/{_escape(name)}", body=body, headers=headers)
 
-    async def delete_secret(self, name: str) -> Secret:
+    async def delete_secret(self, name: str) -> shapes.Secret:
         """Delete a secret, and return it as it was. Raises `Conflict` while jobs use it."""
-        return await self._ask("DELETE", f"/v1/secrets/{quote(name, safe='')}")
+        return await self._request("DELETE", f"/v1/secrets/{_escape(name)}")
 
-    async def notifiers(self) -> list[Notifier]:
-        """Return the notifiers of packages that channels can use."""
-        return await self._ask("GET", "/v1/notifiers")
+    async def notifiers(self) -> list[shapes.Notifier]:
+        """Return the installed plug-ins through which channels can send notifications."""
+        return await self._request("GET", "/v1/notifiers")
 
-    async def channels(self) -> list[Channel]:
-        return await self._ask("GET", "/v1/channels")
+    async def channels(self) -> list[shapes.Channel]:
+        return await self._request("GET", "/v1/channels")
 
-    async def channel(self, name: str) -> Channel:
+    async def channel(self, name: str) -> shapes.Channel:
         """Return a channel without its secrets."""
-        return await self._ask("GET", f"/v1/channels/{quote(name, safe='')}")
+        return await self._request("GET", f"/v1/channels/{_escape(name)}")
 
-    async def put_channel(self, name: str, channel: Mapping[str, Any], *, dry_run: bool = False) -> ChangedChannel:
+    async def put_channel(
+        self, name: str, channel: Mapping[str, Any], *, dry_run: bool = False
+    ) -> shapes.ChangedChannel:
         """Create or replace a channel. Secrets that `channel` omits stay as they are. With `dry_run`, only check it and
         return what it would become."""
         query = {"dry_run": "true"} if dry_run else None
-        return await self._ask("PUT", f"/v1/channels/{quote(name, safe='')}", query=query, body=channel)
+        return await self._request("PUT", f"/v1/channels/{_escape(name)}", query=query, body=channel)
 
-    async def delete_channel(self, name: str) -> Channel:
+    async def delete_channel(self, name: str) -> shapes.Channel:
         """Delete a channel, and return it as it was. Raises `Conflict` while jobs name it."""
-        return await self._ask("DELETE", f"/v1/channels/{quote(name, safe='')}")
+        return await self._request("DELETE", f"/v1/channels/{_escape(name)}")
 
-    async def test_channel(self, name: str) -> Channel:
+    async def test_channel(self, name: str) -> shapes.Channel:
         """Send a test message. Raises `Unavailable` with the reason if it can't be sent."""
-        return await self._ask("POST", f"/v1/channels/{quote(name, safe='')}/test")
+        return await self._request("POST", f"/v1/channels/{_escape(name)}/test")
 
-    async def notifications(self, query: Mapping[str, str] | None = None) -> list[Notification]:
+    async def notifications(self, query: Mapping[str, str] | None = None) -> list[shapes.Notification]:
         """Return the latest notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and
         `limit`."""
-        return await self._ask("GET", "/v1/notifications", query=query)
+        return await self._request("GET", "/v1/notifications", query=query)
 
-    async def silences(self, job: str = "") -> list[Silence]:
-        """Return the silences that are not over, oldest first. With `job`, only those that name it, also by a
-        pattern."""
-        return await self._ask("GET", "/v1/silences", query={"job": job} if job else None)
+    async def silences(self, job: str = "") -> list[shapes.Silence]:
+        """Return the silences that have not ended, oldest first. With `job`, return only those that match its name."""
+        return await self._request("GET", "/v1/silences", query={"job": job} if job else None)
 
-    async def create_silence(self, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Silence:
+    async def create_silence(self, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> shapes.Silence:
         """Hold back messages. `body` may have `jobs`, `nodes`, `channels`, `for` or `until`, `until_success`, `windows`
         and `reason`."""
         return await self._post_once("/v1/silences", body, idempotency_key)
 
-    async def delete_silence(self, id: str) -> Silence:
+    async def delete_silence(self, id: str) -> shapes.Silence:
         """End a silence, and return it as it was."""
-        return await self._ask("DELETE", f"/v1/silences/{quote(id, safe='')}")
+        return await self._request("DELETE", f"/v1/silences/{_escape(id)}")
 
-    async def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> Silence:
-        """Take a job's failure. `body` may have `for`, `reason`, `name`, and `to` for the colleague who gets it.
-        Raises `Conflict` if the job is not broken."""
-        return await self._ask("POST", f"{_job(job)}/acknowledgement", body=body or {})
+    async def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> shapes.Silence:
+        """Acknowledge a job's failure, which stops reminders. `body` may have `for`, `reason`, `name`, and `to` for the
+        user to assign it to. Raises `Conflict` if the job is not failing."""
+        return await self._request("POST", f"{_job_path(job)}/acknowledgement", body=body or {})
 
-    async def unacknowledge(self, job: str) -> Silence:
-        """Give a job's failure back to everybody. Raises `NotFound` if nobody has taken it."""
-        return await self._ask("DELETE", f"{_job(job)}/acknowledgement")
+    async def unacknowledge(self, job: str) -> shapes.Silence:
+        """Withdraw the acknowledgement of a job's failure. Raises `NotFound` if there is none."""
+        return await self._request("DELETE", f"{_job_path(job)}/acknowledgement")
 
-    async def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> AsyncGenerator[Act,]:
-        """Yield who did or tried what, newest first. `limit` is the most to yield (0: no limit).
+    async def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> AsyncGenerator[shapes.Act,]:
+        """Yield the events of the audit log, newest first. `limit` is the most to yield (0: no limit).
 
         `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`. With `job_values`,
-        acts on jobs have their old and new values, too."""
-        async for item in self._pages("/v1/activity", query, limit, 200 if query and "job_values" in query else 1000):
+        events about jobs have their old and new values, too."""
+        async for item in self._paginate(
+            "/v1/activity", query, limit, 200 if query and "job_values" in query else 1000
+        ):
             yield item
 
-    async def recipients(self, job: str) -> Recipients:
-        """Say who is told about a job, and of what."""
-        return await self._ask("GET", f"{_job(job)}/recipients")
+    async def recipients(self, job: str) -> shapes.Recipients:
+        """Return which channels are notified about a job, and of which events."""
+        return await self._request("GET", f"{_job_path(job)}/recipients")
 
-    async def preview_recipients(self, definition: Mapping[str, Any]) -> Recipients:
-        """Say who would be told about a job with this definition, which need not exist."""
-        return await self._ask("POST", "/v1/notifications/preview", body=definition)
+    async def preview_recipients(self, definition: Mapping[str, Any]) -> shapes.Recipients:
+        """Return which channels would be notified about a job with this definition. The job need not exist."""
+        return await self._request("POST", "/v1/notifications/preview", body=definition)
 
-    async def roles(self) -> list[Role]:
+    async def roles(self) -> list[shapes.Role]:
         """Return the roles, the built-in ones first."""
-        return await self._ask("GET", "/v1/roles")
+        return await self._request("GET", "/v1/roles")
 
-    async def role(self, name: str) -> Role:
-        return await self._ask("GET", f"/v1/roles/{quote(name, safe='')}")
+    async def role(self, name: str) -> shapes.Role:
+        return await self._request("GET", f"/v1/roles/{_escape(name)}")
 
-    async def put_role(self, name: str, role: Mapping[str, Any]) -> Role:
-        """Create or replace a role. It counts at once for everybody who has it."""
-        return await self._ask("PUT", f"/v1/roles/{quote(name, safe='')}", body=role)
+    async def put_role(self, name: str, role: Mapping[str, Any]) -> shapes.Role:
+        """Create or replace a role. The change applies at once to everybody who has it."""
+        return await self._request("PUT", f"/v1/roles/{_escape(name)}", body=role)
 
-    async def delete_role(self, name: str) -> Role:
+    async def delete_role(self, name: str) -> shapes.Role:
         """Delete a role, and return it as it was. Raises `Conflict` while tokens have it."""
-        return await self._ask("DELETE", f"/v1/roles/{quote(name, safe='')}")
+        return await self._request("DELETE", f"/v1/roles/{_escape(name)}")
 
-    async def tokens(self) -> list[Token]:
-        """Return the tokens that administrators have made, without their texts."""
-        return await self._ask("GET", "/v1/tokens")
+    async def tokens(self) -> list[shapes.Token]:
+        """Return the tokens that administrators have made, without their secret values."""
+        return await self._request("GET", "/v1/tokens")
 
     async def create_token(
         self, name: str, roles: Sequence[str], *, expires_in: str = "", expires_at: str = ""
-    ) -> Token:
+    ) -> shapes.Token:
         """Make a token with these roles. It expires after a duration such as `90d`, at a time (RFC 3339), or never.
-        Only this answer contains its text, as `token`."""
+        Only this response contains its secret value, as `token`."""
         expiry = {field: text for field, text in (("expires_in", expires_in), ("expires_at", expires_at)) if text}
-        return await self._ask("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
+        return await self._request("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
 
-    async def revoke_token(self, name: str) -> Token:
+    async def revoke_token(self, name: str) -> shapes.Token:
         """Revoke a token, and return it as it was, with the `links` that have ended."""
-        return await self._ask("DELETE", f"/v1/tokens/{quote(name, safe='')}")
+        return await self._request("DELETE", f"/v1/tokens/{_escape(name)}")
 
-    async def sessions(self) -> list[Session]:
-        """Return the sessions of people who have signed in at the identity provider, the newest first."""
-        return await self._ask("GET", "/v1/sessions")
+    async def sessions(self) -> list[shapes.Session]:
+        """Return the sessions of users who have signed in at the identity provider, the newest first."""
+        return await self._request("GET", "/v1/sessions")
 
-    async def end_session(self, session: str) -> Session:
+    async def end_session(self, session: str) -> shapes.Session:
         """End a session, and return it as it was."""
-        return await self._ask("DELETE", f"/v1/sessions/{quote(session, safe='')}")
+        return await self._request("DELETE", f"/v1/sessions/{_escape(session)}")
 
-    async def end_person(self, name: str) -> Leaver:
-        """End the sessions and links of somebody who leaves, and revoke the token of their name."""
-        return await self._ask("DELETE", f"/v1/people/{quote(name, safe='')}")
+    async def end_person(self, name: str) -> shapes.Leaver:
+        """End the sessions and signed links of a user, and revoke the token with the user's name."""
+        return await self._request("DELETE", f"/v1/people/{_escape(name)}")
 
-    async def whoami(self) -> Caller:
-        """Return who the server takes this client for, and what its roles allow."""
-        return await self._ask("GET", "/v1/whoami")
+    async def whoami(self) -> shapes.Caller:
+        """Return the identity that the server sees for this client, and its permissions."""
+        return await self._request("GET", "/v1/whoami")
 
     async def executions(
         self, job: str = "", query: Mapping[str, str] | None = None, *, limit: int = 0, page: int = 100
-    ) -> AsyncGenerator[Execution,]:
+    ) -> AsyncGenerator[shapes.Execution,]:
         """Yield the executions of one job, or of all jobs, newest first. `limit` is the most to yield (0: no limit).
 
         Fires that were skipped or missed, and runs that wait, are among them. They are fetched as you iterate, `page`
         at a time. Pages of more than 100 contain less of each output."""
         query = {"skipped": "true", **(query or {})} if job else query
-        async for item in self._pages(f"{_job(job)}/executions" if job else "/v1/executions", query, limit, page):
+        async for item in self._paginate(
+            f"{_job_path(job)}/executions" if job else "/v1/executions", query, limit, page
+        ):
             yield item
 
-    async def _pages(self, path: str, query: Mapping[str, str] | None, limit: int, page: int) -> AsyncGenerator[Any,]:
+    async def _paginate(
+        self, path: str, query: Mapping[str, str] | None, limit: int, page: int
+    ) -> AsyncGenerator[Any,]:
         """Yield the items of a list that the server returns in pages."""
         cursor: str | None = ""
-        left = limit
+        remaining = limit
         while cursor is not None:
-            wanted = {**(query or {}), "limit": str(min(left, page) if limit else page)}
-            page_query = {**wanted, "cursor": cursor} if cursor else wanted
-            answer, headers, _ = await self._http.request("GET", path, query=page_query)
-            found: list[Any] = answer
-            for item in found[:left] if limit else found:
+            page_query = {**(query or {}), "limit": str(min(remaining, page) if limit else page)}
+            if cursor:
+                page_query["cursor"] = cursor
+            response, headers, _ = await self._http.request("GET", path, query=page_query)
+            items: list[Any] = response
+            for item in items[:remaining] if limit else items:
                 yield item
-            left -= len(found)
-            cursor = headers.get("X-Next-Cursor") if left > 0 or not limit else None
+            remaining -= len(items)
+            cursor = headers.get("X-Next-Cursor") if remaining > 0 or not limit else None
 
     async def add_executions(self, job: str, executions: Sequence[Mapping[str, Any]], *, count: bool = False) -> int:
         """Add finished executions from another system to a job's history. Return how many were stored.
 
-        With `count`, the job's counters and figures include each of them once. Then add them in the order in which they
+        With `count`, the job's counters and statistics include each of them once. Then add them in the order that they
         ended."""
         query = {"count": "true"} if count else {}
-        return int((await self._ask("POST", f"{_job(job)}/executions", query=query, body=executions))["stored"])
+        return int(
+            (await self._request("POST", f"{_job_path(job)}/executions", query=query, body=executions))["stored"]
+        )
 
-    async def execution(self, job: str, execution: str, *, output: bool = True) -> Execution:
+    async def execution(self, job: str, execution: str, *, output: bool = True) -> shapes.Execution:
         """Return an execution, by its id or its external id. `job` may be empty if no other job has an execution with
         this id."""
-        path = _execution(job, execution) if job else f"/v1/executions/{quote(execution, safe='')}"
-        return await self._ask("GET", path, query={} if output else {"output_size_limit": "0"})
+        path = _execution_path(job, execution) if job else f"/v1/executions/{_escape(execution)}"
+        return await self._request("GET", path, query={} if output else {"output_size_limit": "0"})
 
     async def output(self, job: str, execution: str, offset: int = 0) -> AsyncGenerator[Chunk,]:
         """Yield an execution's stored output from byte `offset`, or from the first byte after it that is still kept."""
         position, size = (offset, offset + 1)
         while position < size:
             query = {"offset": str(position)}
-            async with self._http.stream(f"{_execution(job, execution)}/output", query, "*/*") as stream:
+            async with self._http.stream(f"{_execution_path(job, execution)}/output", query, "*/*") as stream:
                 position = int(stream.headers.get("X-Output-Start", position))
                 size = int(stream.headers.get("X-Output-Size", 0))
                 async for data in stream.chunks():
@@ -642,7 +609,7 @@ class AsyncClient:
     async def follow(self, job: str, execution: str, offset: int = 0) -> AsyncGenerator[Piece,]:
         """Yield an execution's output from byte `offset` as it is written, until the execution ends."""
         query = {"follow": "true", "offset": str(offset)}
-        async with self._http.stream(f"{_execution(job, execution)}/output", query, "text/event-stream") as stream:
+        async with self._http.stream(f"{_execution_path(job, execution)}/output", query, "text/event-stream") as stream:
             async for event, data, id in stream.events():
                 if event == "end":
                     return
@@ -651,171 +618,177 @@ class AsyncClient:
                     yield Piece(piece["offset"], int(id), piece["data"])
         raise Unreachable(f"{self.url} closed the connection before the execution had ended")
 
-    async def kill(self, job: str, execution: str) -> Execution:
+    async def kill(self, job: str, execution: str) -> shapes.Execution:
         """End an execution: send TERM to all its processes, and KILL after its grace period."""
-        return await self._ask("POST", f"{_execution(job, execution)}/kill")
+        return await self._request("POST", f"{_execution_path(job, execution)}/kill")
 
-    async def stats(self, days: int = 30) -> list[Day]:
+    async def stats(self, days: int = 30) -> list[shapes.Day]:
         """Return the number of successes and failures on each of the last days (UTC), oldest first."""
-        return (await self._ask("GET", "/v1/stats", query={"days": str(days)}))["stats"]
+        return (await self._request("GET", "/v1/stats", query={"days": str(days)}))["stats"]
 
     async def overview(self) -> dict[str, Any]:
         """Return the cluster's health, running executions, the last day's problems, and upcoming fires."""
-        return await self._ask("GET", "/v1/overview")
+        return await self._request("GET", "/v1/overview")
 
     async def period(self, since: str = "", until: str = "") -> dict[str, Any]:
         """Return what happened between two times, by default in the last day, and which jobs are still broken."""
         query = {"since": since, "until": until}
-        return await self._ask("GET", "/v1/period", query={name: time for name, time in query.items() if time})
+        return await self._request("GET", "/v1/period", query={name: time for name, time in query.items() if time})
 
-    async def busy(self) -> list[Execution]:
+    async def busy(self) -> list[shapes.Execution]:
         """Return the running executions on all nodes."""
-        return await self._ask("GET", "/v1/busy")
+        return await self._request("GET", "/v1/busy")
 
-    async def members(self) -> list[Member]:
-        return await self._ask("GET", "/v1/members")
+    async def members(self) -> list[shapes.Member]:
+        return await self._request("GET", "/v1/members")
 
-    async def leader(self) -> Member:
+    async def leader(self) -> shapes.Member:
         """Return the leader. Raises `Unavailable` if there is none."""
-        return await self._ask("GET", "/v1/leader")
+        return await self._request("GET", "/v1/leader")
 
     async def health(self) -> tuple[bool, dict[str, Any]]:
         """Return whether this server is healthy, and details: the leader, the state of its store, and any problems."""
-        answer, _, status = await self._http.request("GET", "/health", fine=503)
-        return (status == 200, answer)
+        response, _, status = await self._http.request("GET", "/health", fine=503)
+        return (status == 200, response)
 
     async def index(self) -> dict[str, dict[str, str]]:
         """Return a summary of this server: `agent` (with its name), `serf` and `tags`."""
-        return await self._ask("GET", "/v1")
+        return await self._request("GET", "/v1")
 
     async def leave(self, node: str = "") -> None:
         """Make a node leave the cluster and stop; by default this server."""
-        await self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/leave" if node else "/v1/leave")
+        await self._request("POST", f"/v1/nodes/{_escape(node)}/leave" if node else "/v1/leave")
 
-    async def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> Drill:
-        """In about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, only if that server
-        leads; with `dry_run`, only return what would happen. Raises `Conflict` if the cluster is not fit for it."""
+    async def drill(
+        self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False
+    ) -> shapes.Drill:
+        """Test failover: in about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, do so
+        only if that server leads. `dry_run` only returns the plan. Raises `Conflict` if the cluster isn't ready."""
         body = {"fault": fault, "duration": duration, "node": node, "dry_run": dry_run}
-        return await self._ask("POST", "/v1/drill", body=body)
+        return await self._request("POST", "/v1/drill", body=body)
 
-    async def drill_result(self) -> DrillResult | None:
-        """Return what the drill has shown; None until it is over. Then delete its `probe`."""
-        return await self._ask("GET", "/v1/drill")
+    async def drill_result(self) -> shapes.DrillResult | None:
+        """Return the drill's result, or None while it runs. Afterwards, delete the job that the drill's `probe`
+        names."""
+        return await self._request("GET", "/v1/drill")
 
-    async def node_impact(self, node: str, *, limit: int = 100) -> NodeImpact:
+    async def node_impact(self, node: str, *, limit: int = 100) -> shapes.NodeImpact:
         """Return the jobs that have no node, or fewer, while this one is out of service."""
-        return await self._ask("GET", f"/v1/nodes/{quote(node, safe='')}/impact", query={"limit": str(limit)})
+        return await self._request("GET", f"/v1/nodes/{_escape(node)}/impact", query={"limit": str(limit)})
 
-    async def drain(self, node: str) -> Member:
+    async def drain(self, node: str) -> shapes.Member:
         """Drain a node, so that it gets no new runs."""
-        return await self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/drain")
+        return await self._request("POST", f"/v1/nodes/{_escape(node)}/drain")
 
-    async def undrain(self, node: str) -> Member:
+    async def undrain(self, node: str) -> shapes.Member:
         """Stop draining a node, so that it gets runs again."""
-        return await self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/undrain")
+        return await self._request("POST", f"/v1/nodes/{_escape(node)}/undrain")
 
-    async def peers(self) -> list[Peer]:
+    async def peers(self) -> list[shapes.Peer]:
         """Return the servers that take part in the election, as this server sees them."""
-        return await self._ask("GET", "/v1/raft/peers")
+        return await self._request("GET", "/v1/raft/peers")
 
-    async def store(self) -> ClusterStore:
+    async def store(self) -> shapes.ClusterStore:
         """Return the kind of store, and the servers that keep an embedded one."""
-        return await self._ask("GET", "/v1/store")
+        return await self._request("GET", "/v1/store")
 
     async def remove_node(self, node: str) -> None:
-        """Remove a node that is gone for good. A server loses its seat in an embedded store."""
-        await self._ask("DELETE", f"/v1/nodes/{quote(node, safe='')}")
+        """Remove a node that is gone for good. A server loses its membership of an embedded store."""
+        await self._request("DELETE", f"/v1/nodes/{_escape(node)}")
 
-    async def join_command(self, *, agent: bool = False) -> JoinCommand:
+    async def join_command(self, *, agent: bool = False) -> shapes.JoinCommand:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""
-        return await self._ask("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
+        return await self._request("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
 
-    async def untagged(self) -> Untagged:
+    async def untagged(self) -> shapes.Untagged:
         """Return the jobs that run more than once when a cluster of one node grows, because they have no tags."""
-        return await self._ask("GET", "/v1/untagged")
+        return await self._request("GET", "/v1/untagged")
 
-    async def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> UntaggedChoice:
-        """Let these jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` may name
+    async def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> shapes.UntaggedChoice:
+        """Let untagged jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` names
         which to change. Repeat the call while the result has `more`."""
-        return await self._ask("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
+        return await self._request("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
 
-    async def keys(self) -> KeyReport:
+    async def keys(self) -> shapes.KeyReport:
         """Return the gossip keys of all nodes. Needs a token with the scope `write`."""
-        return await self._ask("GET", "/v1/keyring")
+        return await self._request("GET", "/v1/keyring")
 
-    async def change_keys(self, operation: str, key: str) -> KeyReport:
+    async def change_keys(self, operation: str, key: str) -> shapes.KeyReport:
         """Change the gossip keys of all nodes. `operation` is `install`, `use` or `remove`, and `key` is in base64."""
-        return await self._ask("POST", f"/v1/keyring/{operation}", body={"key": key})
+        return await self._request("POST", f"/v1/keyring/{operation}", body={"key": key})
 
-    async def settings(self) -> ClusterSettings:
+    async def settings(self) -> shapes.ClusterSettings:
         """Return the settings of the whole cluster."""
-        return await self._ask("GET", "/v1/settings")
+        return await self._request("GET", "/v1/settings")
 
-    async def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> ClusterSettings:
-        """Replace the environment of all runs. A `timezone` becomes that of the jobs that name none."""
-        return await self._ask(
-            "PUT", "/v1/settings", body={"env": dict(env)} | ({"timezone": timezone} if timezone else {})
-        )
+    async def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> shapes.ClusterSettings:
+        """Replace the environment of all runs. `timezone`, if given, becomes the default time zone of jobs."""
+        body = {"env": dict(env)} | ({"timezone": timezone} if timezone else {})
+        return await self._request("PUT", "/v1/settings", body=body)
 
-    async def retention(self) -> Retention:
+    async def retention(self) -> shapes.Retention:
         """Return how much the history keeps."""
-        return await self._ask("GET", "/v1/retention")
+        return await self._request("GET", "/v1/retention")
 
-    async def paused(self) -> Pause:
-        return await self._ask("GET", "/v1/pause")
+    async def paused(self) -> shapes.Pause:
+        return await self._request("GET", "/v1/pause")
 
-    async def pause(self, reason: str = "") -> Pause:
+    async def pause(self, reason: str = "") -> shapes.Pause:
         """Pause all scheduling in the cluster. Runs in flight continue."""
-        return await self._ask("POST", "/v1/pause", body={"reason": reason})
+        return await self._request("POST", "/v1/pause", body={"reason": reason})
 
-    async def unpause(self) -> Pause:
-        return await self._ask("POST", "/v1/unpause")
+    async def unpause(self) -> shapes.Pause:
+        return await self._request("POST", "/v1/unpause")
 
-    async def standby(self) -> Standby:
+    async def standby(self) -> shapes.Standby:
         """Return whether this cluster schedules or stands by for another one."""
-        return await self._ask("GET", "/v1/standby")
+        return await self._request("GET", "/v1/standby")
 
-    async def promote(self, *, force: bool = False) -> Standby:
-        """Make this cluster schedule, and the other one stand by. With `force`, even if that can't be stopped."""
-        return await self._ask("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
+    async def promote(self, *, force: bool = False) -> shapes.Standby:
+        """Make this standby cluster the active one. With `force`, do so even if the other cluster can't be stopped."""
+        return await self._request("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
 
-    async def follow_other(self) -> Standby:
+    async def follow_other(self) -> shapes.Standby:
         """Make this cluster stand by, and replace its jobs with those of the other one."""
-        return await self._ask("POST", "/v1/standby/follow")
+        return await self._request("POST", "/v1/standby/follow")
 
     async def _post_once(self, path: str, body: Mapping[str, Any] | None, key: str | None) -> Any:
         """Send a request with an Idempotency-Key, by default a new one. Repeat it if its outcome is unknown."""
         headers = {"Idempotency-Key": os.urandom(16).hex() if key is None else key}
-        for pause in _REPEAT_AFTER:
+        for pause in _RETRY_DELAYS_SECONDS:
             try:
-                return await self._ask("POST", path, body=body, headers=headers)
+                return await self._request("POST", path, body=body, headers=headers)
             except (Unreachable, Unavailable):
-                if not await self._honours_keys():
+                if not await self._is_retry_safe():
                     raise
             await self._http.sleep(pause)
-        return await self._ask("POST", path, body=body, headers=headers)
+        return await self._request("POST", path, body=body, headers=headers)
 
-    async def _honours_keys(self) -> bool:
-        """Whether a server answers, and none is so old that it would carry out a repeated request again."""
+    async def _is_retry_safe(self) -> bool:
+        """Return whether a server answers, and all servers are recent enough to honour an Idempotency-Key."""
         try:
-            nodes = await self._ask("GET", "/v1/nodes")
+            nodes = await self._request("GET", "/v1/nodes")
         except ClientError:
             return False
         versions = {node["version"] for node in nodes if node["server"] and node["status"] != "left"}
-        return versions.isdisjoint(_BEFORE_KEYS)
+        return versions.isdisjoint(_RELEASES_WITHOUT_IDEMPOTENCY)
 
-    async def _ask(self, method: str, path: str, **options: Any) -> Any:
+    async def _request(self, method: str, path: str, **options: Any) -> Any:
         """Send a request and return the JSON of the response. `options` are those of the transport's `request`."""
         return (await self._http.request(method, path, **options))[0]
 
 
-def _job(name: str) -> str:
-    return f"/v1/jobs/{quote(name, safe='')}"
+def _escape(segment: str) -> str:
+    return quote(segment, safe="")
 
 
-def _record(job: str, record: str) -> str:
-    return f"{_job(job)}/records/{quote(record, safe='')}"
+def _job_path(name: str) -> str:
+    return f"/v1/jobs/{_escape(name)}"
 
 
-def _execution(job: str, execution: str) -> str:
-    return f"{_job(job)}/executions/{quote(execution, safe='')}"
+def _record_path(job: str, record: str) -> str:
+    return f"{_job_path(job)}/records/{_escape(record)}"
+
+
+def _execution_path(job: str, execution: str) -> str:
+    return f"{_job_path(job)}/executions/{_escape(execution)}"

@@ -1,17 +1,16 @@
-"""The transport of the asynchronous client: like `transport`, but with aiohttp."""
+"""Sends the HTTP requests of `AsyncClient` with aiohttp. It mirrors `transport.py`, which serves the blocking
+client."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
 from dkronpy.client.tls import context
-from dkronpy.client.transport import EventParser, check, checked_url, headers_for, unreachable
-from dkronpy.client.values import Unreachable
+from dkronpy.client.transport import EventParser, check, checked_url, decode_response, headers_for, unreachable
 from dkronpy.util.tls.outgoing import renewed_context
 
 if TYPE_CHECKING:
@@ -21,9 +20,8 @@ if TYPE_CHECKING:
 
     from dkronpy.client.values import Certificates
 
-_BROKEN: Final = (ClientError, OSError, asyncio.TimeoutError, UnicodeError, ValueError)
-"""What aiohttp raises if no complete response arrives. ValueError means an invalid host name or a line that is too
-long."""
+_CONNECTION_ERRORS: Final = (ClientError, OSError, asyncio.TimeoutError, UnicodeError, ValueError)
+"""aiohttp raises these if no complete response arrives. ValueError means a bad host name or an overlong line."""
 
 
 class AsyncTransport:
@@ -62,28 +60,27 @@ class AsyncTransport:
     ) -> tuple[Any, Mapping[str, str], int]:
         """See `Transport.request`."""
         raw = isinstance(body, bytes)
-        sent = body if raw else None
+        data = body if raw else None
         try:
-            async with self._open().request(
-                method, self.url + path, params=query, data=sent, json=None if raw else body, headers=headers
+            async with self._get_session().request(
+                method, self.url + path, params=query, data=data, json=None if raw else body, headers=headers
             ) as response:
-                answer = await response.read()
-        except _BROKEN as error:
+                content = await response.read()
+        except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
         self.stale_since = response.headers.get("X-Stale-Since")
-        if response.status != fine:
-            check(response.status, response.reason, answer)
-        try:
-            return json.loads(answer) if response.status != 204 else None, response.headers, response.status
-        except ValueError as error:
-            raise Unreachable(f"{self.url} did not answer with JSON: is it the address of a dkron server?") from error
+        return (
+            decode_response(self.url, response.status, response.reason, content, fine),
+            response.headers,
+            response.status,
+        )
 
     @asynccontextmanager
     async def stream(self, path: str, query: Mapping[str, str], accept: str) -> AsyncGenerator[AsyncStream]:
         """Open a streamed response."""
         try:
-            response = await self._open().get(self.url + path, params=query, headers={"Accept": accept})
-        except _BROKEN as error:
+            response = await self._get_session().get(self.url + path, params=query, headers={"Accept": accept})
+        except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error, self._tls) from error
         async with response:
             if response.status != 200:
@@ -94,21 +91,21 @@ class AsyncTransport:
         """Return the next line of a response; empty at its end."""
         try:
             return await response.content.readline()
-        except _BROKEN as error:
+        except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
 
     async def piece(self, response: ClientResponse) -> bytes:
         """Return the next bytes of a response; empty at its end."""
         try:
             return await response.content.readany()
-        except _BROKEN as error:
+        except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
 
-    def _open(self) -> ClientSession:
+    def _get_session(self) -> ClientSession:
         if self._session is None:
-            times = ClientTimeout(total=None, sock_connect=self._timeout, sock_read=self._timeout)
+            timeouts = ClientTimeout(total=None, sock_connect=self._timeout, sock_read=self._timeout)
             connector = None if self._tls is None else TCPConnector(ssl=context(self.url, self._tls, renewed_context))
-            self._session = ClientSession(headers=self._headers, timeout=times, connector=connector)
+            self._session = ClientSession(headers=self._headers, timeout=timeouts, connector=connector)
         return self._session
 
 

@@ -1,4 +1,6 @@
-"""The client, with a method for each route."""
+"""Defines the blocking Python client, which has a method for each route of the HTTP API.
+
+`.ci/async_client.py` generates the asynchronous client from this file, so run it after each change."""
 
 from __future__ import annotations
 
@@ -14,67 +16,11 @@ from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreac
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from dkronpy.client.shapes import (
-        Act,
-        Applied,
-        Backfill,
-        BackfillAnswer,
-        Calendar,
-        Caller,
-        ChangedChannel,
-        Channel,
-        ClusterSettings,
-        ClusterStore,
-        ComingOverlaps,
-        Comparison,
-        ComparisonDetails,
-        ConcurrencyGroup,
-        CrontabPreview,
-        Day,
-        Drill,
-        DrillResult,
-        ExcludedTime,
-        Execution,
-        Executor,
-        Explanation,
-        Fire,
-        Folder,
-        GraphJob,
-        Job,
-        JoinCommand,
-        KeyReport,
-        Leaver,
-        Link,
-        Member,
-        Move,
-        NodeImpact,
-        Notification,
-        Notifier,
-        Pause,
-        Peer,
-        Recipients,
-        Retention,
-        Role,
-        RunResult,
-        SavedView,
-        Secret,
-        Session,
-        Silence,
-        Standby,
-        TimelinePage,
-        TimelinePreview,
-        Token,
-        Trigger,
-        Untagged,
-        UntaggedChoice,
-        WhatIf,
-    )
+    from dkronpy.client import shapes
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
-_REPEAT_AFTER: Final = (0.1, 1.0, 2.0)
-"""Seconds before each repetition of a request with an Idempotency-Key."""
-_BEFORE_KEYS: Final = frozenset({"0.1.0", "0.2.0"})
-"""The releases that ignore such a key."""
+_RETRY_DELAYS_SECONDS: Final = (0.1, 1.0, 2.0)
+_RELEASES_WITHOUT_IDEMPOTENCY: Final = frozenset({"0.1.0", "0.2.0"})
 
 
 class Client:
@@ -84,8 +30,12 @@ class Client:
     token. `timeout` (s) limits connecting and each wait for data.
 
     For `https`, `ca_file` names the authorities to trust instead of the system's, and `cert_file` and `key_file` the
-    client's certificate, all in PEM. None means what $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE and $DKRON_API_KEY_FILE
-    name; an empty text means none.
+    client's certificate, all in PEM. They default to $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE and $DKRON_API_KEY_FILE.
+    An empty text means no file.
+
+    A *fire* is a time at which a job is due. It starts a *run*, which is identified by its `group` number and has an
+    *execution* for each node and attempt. A *shadow* is a job whose fires start nothing, because it is being migrated
+    and its *old scheduler* still runs it. docs/concepts.md defines all terms.
 
     All methods may raise `Unreachable`, `Refused` or a subclass of them."""
 
@@ -125,55 +75,55 @@ class Client:
 
     # jobs
 
-    def jobs(self, query: Mapping[str, str] | None = None) -> list[Job]:
+    def jobs(self, query: Mapping[str, str] | None = None) -> list[shapes.Job]:
         """Return all jobs. `query` filters and sorts them: `search`, `status`, `disabled`, `tags[k]`, `_sort`, …"""
-        return self._ask("GET", "/v1/jobs", query=query)
+        return self._request("GET", "/v1/jobs", query=query)
 
-    def search(self, words: str, limit: int = 10) -> list[Job]:
+    def search(self, words: str, limit: int = 10) -> list[shapes.Job]:
         """Return the jobs that have all these words, the best first."""
-        return self._ask("GET", "/v1/search", query={"search": words, "limit": str(limit)})
+        return self._request("GET", "/v1/search", query={"search": words, "limit": str(limit)})
 
-    def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[Folder]:
+    def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[shapes.Folder]:
         """Return the folders into which jobs can be sorted `by` their `name`, `owner`, `tag`, `group`, `calendar` or
         `metadata[KEY]`. `query` filters the jobs as in `jobs`."""
-        return self._ask("GET", "/v1/folders", query={**(query or {}), "by": by})[by]
+        return self._request("GET", "/v1/folders", query={**(query or {}), "by": by})[by]
 
     def zones(self) -> dict[str, str]:
-        """Return the time zones of the jobs that have one of their own."""
-        return self._ask("GET", "/v1/zones")
+        """Return the time zone of each job that sets its own."""
+        return self._request("GET", "/v1/zones")
 
-    def job(self, name: str) -> Job:
+    def job(self, name: str) -> shapes.Job:
         return self.read_job(name)[0]
 
-    def read_job(self, name: str) -> tuple[Job, str]:
+    def read_job(self, name: str) -> tuple[shapes.Job, str]:
         """Return a job and its entity tag, which `put_job` accepts."""
-        job, headers, _ = self._http.request("GET", _job(name))
+        job, headers, _ = self._http.request("GET", _job_path(name))
         return job, headers.get("ETag", "")
 
-    def put_job(self, job: Mapping[str, Any], *, etag: str = "", create: bool = False) -> Job:
+    def put_job(self, job: Mapping[str, Any], *, etag: str = "", create: bool = False) -> shapes.Job:
         """Create or replace a job. With `etag`, raise `Conflict` if the job has changed since it was read; with
         `create`, if it already exists."""
         headers = {**({"If-Match": etag} if etag else {}), **({"If-None-Match": "*"} if create else {})}
-        return self._ask("PUT", _job(str(job["name"])), body=job, headers=headers)
+        return self._request("PUT", _job_path(str(job["name"])), body=job, headers=headers)
 
-    def delete_job(self, name: str) -> Job:
-        return self._ask("DELETE", _job(name))
+    def delete_job(self, name: str) -> shapes.Job:
+        return self._request("DELETE", _job_path(name))
 
     def changes(self, name: str) -> list[dict[str, Any]]:
         """Return the changes of a job's definition, newest first: `at`, `by`, `action`, `changes` and the `job`."""
-        return self._ask("GET", f"{_job(name)}/changes")
+        return self._request("GET", f"{_job_path(name)}/changes")
 
-    def take_job(self, name: str) -> Job:
+    def take_job(self, name: str) -> shapes.Job:
         """Take over a job that a directory on the servers defines, so that the API can change it."""
-        return self._ask("PATCH", _job(name), query={"take": "true"}, body={})
+        return self._request("PATCH", _job_path(name), query={"take": "true"}, body={})
 
-    def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> Job:
+    def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> shapes.Job:
         """Disable an enabled job, or enable a disabled one."""
-        return self._post_once(f"{_job(name)}/toggle", None, idempotency_key)
+        return self._post_once(f"{_job_path(name)}/toggle", None, idempotency_key)
 
-    def set_shadow(self, name: str, shadow: bool) -> Job:
-        """Make a job a shadow, or let it run. Its old scheduler, if it has one, is not told."""
-        return self._ask("PATCH", _job(name), body={"shadow": shadow})
+    def set_shadow(self, name: str, shadow: bool) -> shapes.Job:
+        """Make a job a shadow, or let it run. This changes nothing in the job's old scheduler."""
+        return self._request("PATCH", _job_path(name), body={"shadow": shadow})
 
     def run_job(
         self,
@@ -198,10 +148,10 @@ class Client:
             "description": description,
         }
         body = {name: value for name, value in given.items() if value is not None}
-        answer = self._post_once(f"{_job(name)}/run", body or None, idempotency_key)
-        return int(answer["run"]["group"])
+        response = self._post_once(f"{_job_path(name)}/run", body or None, idempotency_key)
+        return int(response["run"]["group"])
 
-    def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> RunResult:
+    def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:
         """Wait until a run, such as the one that `run_job` returned, has ended on all its nodes, including retries.
 
         Raises TimeoutError if that takes more than `timeout` seconds. Continues when a server restarts; raises
@@ -216,107 +166,107 @@ class Client:
                 pause = waiting.failed(error)
             self._http.sleep(pause)
 
-    def run_result(self, job: str, run: int | str, *, output: bool = True) -> RunResult:
+    def run_result(self, job: str, run: int | str, *, output: bool = True) -> shapes.RunResult:
         """Return how far a run has come, and its executions, with or without their output. Every run is found from the
         moment it is triggered."""
         query = None if output else {"output_size_limit": "0"}
-        return self._ask("GET", f"{_job(job)}/runs/{quote(str(run), safe='')}", query=query)
+        return self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}", query=query)
 
     def ask_backfill(
         self, name: str, wanted: Mapping[str, Any], *, idempotency_key: str | None = None
-    ) -> BackfillAnswer:
-        """Start a backfill with the fields `from`, `to`, `policy` and `parallel`. With `dry_run`, only return the fires
-        that it would run."""
-        return self._post_once(f"{_job(name)}/backfill", wanted, idempotency_key)
+    ) -> shapes.BackfillAnswer:
+        """Run a job for past fires. `wanted` has the fields `from`, `to`, `policy` and `parallel`. If it has `dry_run`,
+        only return the fires that would run."""
+        return self._post_once(f"{_job_path(name)}/backfill", wanted, idempotency_key)
 
-    def comparisons(self, *, agreed_for: str = "") -> list[Comparison]:
-        """Return how jobs compare with their old schedulers, the worst first. A job is green once they have agreed for
-        a duration such as `7d`, which is the default."""
-        return self._ask("GET", "/v1/comparisons", query={"agreed_for": agreed_for})
+    def comparisons(self, *, agreed_for: str = "") -> list[shapes.Comparison]:
+        """Return how each job's fires compare with its old scheduler's runs, the worst first. A job has the status
+        `green` once both have agreed for the duration `agreed_for`, by default `7d`."""
+        return self._request("GET", "/v1/comparisons", query={"agreed_for": agreed_for})
 
-    def comparison(self, name: str, *, agreed_for: str = "") -> ComparisonDetails:
+    def comparison(self, name: str, *, agreed_for: str = "") -> shapes.ComparisonDetails:
         """Return one job's comparison, with each machine and the newest differences."""
-        return self._ask("GET", f"{_job(name)}/comparison", query={"agreed_for": agreed_for})
+        return self._request("GET", f"{_job_path(name)}/comparison", query={"agreed_for": agreed_for})
 
     def add_observations(self, observations: Sequence[Mapping[str, Any]]) -> None:
-        """Have the cluster compare jobs with runs from a copy of their old schedulers' records."""
-        self._ask("POST", "/v1/comparisons", body={"observations": observations})
+        """Submit runs that were read from an old scheduler's log, so that the cluster compares jobs with them."""
+        self._request("POST", "/v1/comparisons", body={"observations": observations})
 
-    def backfills(self) -> list[Backfill]:
+    def backfills(self) -> list[shapes.Backfill]:
         """Return the newest backfill of each job that has had one, the latest first."""
-        return self._ask("GET", "/v1/backfills")
+        return self._request("GET", "/v1/backfills")
 
-    def cancel_backfill(self, name: str) -> Backfill:
+    def cancel_backfill(self, name: str) -> shapes.Backfill:
         """Start no more fires of a job's backfill. Runs in flight continue."""
-        return self._ask("DELETE", f"{_job(name)}/backfill")
+        return self._request("DELETE", f"{_job_path(name)}/backfill")
 
     def refresh_comparisons(self) -> str:
         """Have the cluster ask the old schedulers now, and wait for that, at most 15 s. Return why the comparisons may
         not be current; "" if they are."""
-        return self._ask("POST", "/v1/comparisons/refresh")["lacking"]
+        return self._request("POST", "/v1/comparisons/refresh")["lacking"]
 
     def set_counterpart(self, name: str, counterpart: Mapping[str, Any]) -> None:
-        """Say where a job's old scheduler has it. The cluster then compares the two."""
-        self._ask("PUT", f"{_job(name)}/counterpart", body=dict(counterpart))
+        """Link a job to its definition in the old scheduler. The cluster then compares the two."""
+        self._request("PUT", f"{_job_path(name)}/counterpart", body=dict(counterpart))
 
     def forget_counterpart(self, name: str) -> None:
         """Stop comparing a job with its old scheduler."""
-        self._ask("DELETE", f"{_job(name)}/counterpart")
+        self._request("DELETE", f"{_job_path(name)}/counterpart")
 
-    def moves(self) -> list[Move]:
-        """Return the jobs that have an old scheduler, and who runs them."""
-        return self._ask("GET", "/v1/moves")
+    def moves(self) -> list[shapes.Move]:
+        """Return the migration state of each job that has an old scheduler, including which side runs it."""
+        return self._request("GET", "/v1/moves")
 
-    def take_over(self, name: str, *, by_hand: bool = False) -> Move:
-        """Have a shadow stopped at its old scheduler and run here. Returns at once; `moves` shows the progress. With
-        `by_hand`, its fires only wait until `finish_switch`."""
-        return self._ask("POST", f"{_job(name)}/take", body={"by_hand": by_hand})
+    def take_over(self, name: str, *, by_hand: bool = False) -> shapes.Move:
+        """Start the cutover of a shadow: stop it in its old scheduler and run it here. `moves` shows the progress. With
+        `by_hand`, you stop it there yourself, and its fires wait until you call `finish_switch`."""
+        return self._request("POST", f"{_job_path(name)}/take", body={"by_hand": by_hand})
 
-    def give_back(self, name: str, *, by_hand: bool = False) -> Move:
-        """Have a job returned to its old scheduler, as `take_over` takes it."""
-        return self._ask("POST", f"{_job(name)}/give-back", body={"by_hand": by_hand})
+    def give_back(self, name: str, *, by_hand: bool = False) -> shapes.Move:
+        """Start to roll a job back to its old scheduler. This is the reverse of `take_over`."""
+        return self._request("POST", f"{_job_path(name)}/give-back", body={"by_hand": by_hand})
 
-    def finish_switch(self, name: str, *, at: str | None = None) -> Move:
-        """End a switch by hand. `at` is when the job was stopped or started there; the default is now."""
-        return self._ask("POST", f"{_job(name)}/switch", body={"at": at})
+    def finish_switch(self, name: str, *, at: str | None = None) -> shapes.Move:
+        """Complete a manual cutover or rollback. `at` is when you changed the old scheduler; the default is now."""
+        return self._request("POST", f"{_job_path(name)}/switch", body={"at": at})
 
-    def cancel_switch(self, name: str) -> Move:
-        """Call off a switch that has not begun, or one by hand."""
-        return self._ask("DELETE", f"{_job(name)}/switch")
+    def cancel_switch(self, name: str) -> shapes.Move:
+        """Cancel a cutover or rollback that is manual or has not begun."""
+        return self._request("DELETE", f"{_job_path(name)}/switch")
 
-    def graph(self, name: str | None = None) -> list[GraphJob]:
+    def graph(self, name: str | None = None) -> list[shapes.GraphJob]:
         """Return the jobs that have parents or dependents. With a name, return only that job and those connected with
         it."""
-        path = f"{_job(name)}/graph" if name else "/v1/graph"
-        return self._ask("GET", path)["jobs"]
+        path = f"{_job_path(name)}/graph" if name else "/v1/graph"
+        return self._request("GET", path)["jobs"]
 
-    def triggers(self, job: str = "") -> list[Trigger]:
+    def triggers(self, job: str = "") -> list[shapes.Trigger]:
         """Return the triggers of one job, or of all jobs, whose runs have not started. The earliest is first."""
-        return self._ask("GET", f"{_job(job)}/triggers" if job else "/v1/triggers")
+        return self._request("GET", f"{_job_path(job)}/triggers" if job else "/v1/triggers")
 
-    def cancel_trigger(self, job: str, group: int | str) -> Trigger:
+    def cancel_trigger(self, job: str, group: int | str) -> shapes.Trigger:
         """Cancel a trigger whose run has not started, and return it."""
-        return self._ask("DELETE", f"{_job(job)}/triggers/{quote(str(group), safe='')}")
+        return self._request("DELETE", f"{_job_path(job)}/triggers/{_escape(str(group))}")
 
-    def create_link(self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Link:
-        """Create a signed link. `body` has the fields of the route. Only this response contains the link's `path`."""
-        return self._post_once(f"{_job(job)}/links", body, idempotency_key)
+    def create_link(self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> shapes.Link:
+        """Create a signed URL that runs a job without a token. Only this response contains its `path`."""
+        return self._post_once(f"{_job_path(job)}/links", body, idempotency_key)
 
-    def links(self, job: str = "") -> list[Link]:
+    def links(self, job: str = "") -> list[shapes.Link]:
         """Return the signed links of one job, or of all jobs, without their paths."""
-        return self._ask("GET", f"{_job(job)}/links" if job else "/v1/links")
+        return self._request("GET", f"{_job_path(job)}/links" if job else "/v1/links")
 
-    def revoke_link(self, job: str, link: str) -> Link:
+    def revoke_link(self, job: str, link: str) -> shapes.Link:
         """Revoke a link, and return it as it was."""
-        return self._ask("DELETE", f"{_job(job)}/links/{quote(link, safe='')}")
+        return self._request("DELETE", f"{_job_path(job)}/links/{_escape(link)}")
 
-    def take_link(self, job: str, link: str) -> Link:
+    def take_link(self, job: str, link: str) -> shapes.Link:
         """Take a link over, so that it no longer ends with its owner but with the caller. Its URL stays the same."""
-        return self._ask("PUT", f"{_job(job)}/links/{quote(link, safe='')}/owner")
+        return self._request("PUT", f"{_job_path(job)}/links/{_escape(link)}/owner")
 
     def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
-        self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
+        self._request("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
 
     def apply(
         self,
@@ -326,7 +276,7 @@ class Client:
         calendars: Mapping[str, Mapping[str, Any]] | None = None,
         channels: Sequence[str] = (),
         secrets: Sequence[str] = (),
-    ) -> list[Applied]:
+    ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels` and `secrets` that
@@ -338,311 +288,316 @@ class Client:
             body["channels"] = channels
         if secrets:
             body["secrets"] = secrets
-        return self._ask("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
+        return self._request("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 
-    def what_if(self, question: Mapping[str, Any]) -> WhatIf:
+    def what_if(self, question: Mapping[str, Any]) -> shapes.WhatIf:
         """Return what a change would do to the runs of a period, and write nothing. The `question` may have `jobs`,
         `calendars`, `deleted_jobs`, `deleted_calendars`, `timezone`, `away`, `from`, `to` and `busiest`."""
-        return self._ask("POST", "/v1/whatif", body=encoded(question), headers={"Content-Type": "application/json"})
+        return self._request("POST", "/v1/whatif", body=encoded(question), headers={"Content-Type": "application/json"})
 
-    def timeline(self, query: Mapping[str, str] | None = None) -> TimelinePage:
-        """Return past runs and fires to come as bars. The `query` may have `by` (job, node or group), `from`, `to`,
+    def timeline(self, query: Mapping[str, str] | None = None) -> shapes.TimelinePage:
+        """Return past and upcoming runs for a chart. The `query` may have `by` (job, node or group), `from`, `to`,
         `cells`, `search`, `job`, `node`, `group`, `offset` and `limit`."""
-        return self._ask("GET", "/v1/timeline", query=query)
+        return self._request("GET", "/v1/timeline", query=query)
 
-    def coming_overlaps(self, query: Mapping[str, str] | None = None) -> ComingOverlaps:
+    def coming_overlaps(self, query: Mapping[str, str] | None = None) -> shapes.ComingOverlaps:
         """Return where jobs will overlap if they take their usual time. The `query` may have `from`, `to`, `search`,
         `job`, `node` and `group`."""
-        return self._ask("GET", "/v1/timeline/overlaps", query=query)
+        return self._request("GET", "/v1/timeline/overlaps", query=query)
 
-    def preview_timeline(self, job: str, fire: str, to: str) -> TimelinePreview:
+    def preview_timeline(self, job: str, fire: str, to: str) -> shapes.TimelinePreview:
         """Return the job's schedule and overlaps if one of its fires moved `to` another time (both in RFC 3339), and
         write nothing."""
-        return self._ask("POST", "/v1/timeline/preview", body={"job": job, "fire": fire, "to": to})
+        return self._request("POST", "/v1/timeline/preview", body={"job": job, "fire": fire, "to": to})
 
-    def next_fires(self, name: str, count: int) -> list[Fire]:
-        return self._ask("GET", f"{_job(name)}/next", query={"count": str(count)})["fires"]
+    def next_fires(self, name: str, count: int) -> list[shapes.Fire]:
+        return self._request("GET", f"{_job_path(name)}/next", query={"count": str(count)})["fires"]
 
-    def preview(self, definition: Mapping[str, Any], *, count: int = 5) -> list[Fire]:
+    def preview(self, definition: Mapping[str, Any], *, count: int = 5) -> list[shapes.Fire]:
         """Return the next fires for the scheduling fields of a job, which need not exist."""
         body = {**definition, "count": count}
-        return self._ask("POST", "/v1/schedule/preview", body=body)["fires"]
+        return self._request("POST", "/v1/schedule/preview", body=body)["fires"]
 
-    def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> CrontabPreview:
+    def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> shapes.CrontabPreview:
         """Return the jobs that the lines of a crontab would become, and write nothing. The `options` may have `system`,
         `cron`, `user`, `timezone`, `tags`, `owner`, `prefix` and `names`."""
-        return self._ask("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
+        return self._request("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
 
-    def explain(self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0) -> Explanation:
+    def explain(self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0) -> shapes.Explanation:
         """Explain why a job ran, did not run, ran late or will run `at` a time (RFC 3339; default: its next fire).
 
         If nothing happened in that second, `minute` looks in the whole minute. `around` is the number of fires and runs
         that are described before and after that time."""
         query = {"minute": str(minute).lower(), "around": str(around)}
-        return self._ask("GET", f"{_job(name)}/explain", query={**query, "at": at} if at else query)
+        return self._request("GET", f"{_job_path(name)}/explain", query={**query, "at": at} if at else query)
 
-    def executors(self) -> list[Executor]:
+    def executors(self) -> list[shapes.Executor]:
         """Return what jobs can run, and the nodes that can run it."""
-        return self._ask("GET", "/v1/executors")
+        return self._request("GET", "/v1/executors")
 
-    def executor(self, name: str) -> Executor:
-        return self._ask("GET", f"/v1/executors/{quote(name, safe='')}")
+    def executor(self, name: str) -> shapes.Executor:
+        return self._request("GET", f"/v1/executors/{_escape(name)}")
 
-    # jobs that run elsewhere
+    # external runs: jobs that run outside the cluster and report to it
 
     def put_record(self, job: str, record: str, fields: Mapping[str, Any]) -> None:
         """Report a run of a job with the executor `external`. `record` is the id that the sender gave it. Later reports
         of the same run add what they know."""
-        self._ask("PUT", _record(job, record), body=fields)
+        self._request("PUT", _record_path(job, record), body=fields)
 
     def put_record_output(self, job: str, record: str, offset: int, data: bytes) -> None:
-        """Add to the output of a run that runs elsewhere, from byte `offset` on."""
-        self._ask("PUT", f"{_record(job, record)}/output", query={"offset": str(offset)}, body=data)
+        """Append to the output of an external run, from byte `offset` on."""
+        self._request("PUT", f"{_record_path(job, record)}/output", query={"offset": str(offset)}, body=data)
 
     def ping_url(self, job: str, *, renew: bool = False) -> dict[str, str]:
-        """Return the `path` of the URL at which a job that runs elsewhere reports its runs without a token, and the
+        """Return the `path` of the URL at which an external job reports its runs without a token, and the
         whole `url` if the server knows it. `renew` replaces it by a new one."""
-        return self._ask("POST" if renew else "GET", f"{_job(job)}/ping")
+        return self._request("POST" if renew else "GET", f"{_job_path(job)}/ping")
 
     # concurrency groups
 
-    def groups(self) -> list[ConcurrencyGroup]:
+    def groups(self) -> list[shapes.ConcurrencyGroup]:
         """Return all concurrency groups that are defined or that jobs name."""
-        return self._ask("GET", "/v1/groups")
+        return self._request("GET", "/v1/groups")
 
-    def group(self, name: str) -> ConcurrencyGroup:
-        return self._ask("GET", f"/v1/groups/{quote(name, safe='')}")
+    def group(self, name: str) -> shapes.ConcurrencyGroup:
+        return self._request("GET", f"/v1/groups/{_escape(name)}")
 
-    def define_group(self, name: str, places: int, description: str = "", *, take: bool = False) -> ConcurrencyGroup:
-        """Create or change a concurrency group. `take` takes over a group that a directory on the servers defines."""
+    def define_group(
+        self, name: str, places: int, description: str = "", *, take: bool = False
+    ) -> shapes.ConcurrencyGroup:
+        """Create or change a group that allows `places` runs at once. `take` takes over a group that a directory on the
+        servers defines."""
         body = {"max": places, "description": description}
         query = {"take": "true"} if take else None
-        return self._ask("PUT", f"/v1/groups/{quote(name, safe='')}", query=query, body=body)
+        return self._request("PUT", f"/v1/groups/{_escape(name)}", query=query, body=body)
 
-    def undefine_group(self, name: str, *, take: bool = False) -> ConcurrencyGroup:
+    def undefine_group(self, name: str, *, take: bool = False) -> shapes.ConcurrencyGroup:
         """Delete a group's definition, and return the group as it was. `take` allows this even if a directory on the
         servers defines it."""
         query = {"take": "true"} if take else None
-        return self._ask("DELETE", f"/v1/groups/{quote(name, safe='')}", query=query)
+        return self._request("DELETE", f"/v1/groups/{_escape(name)}", query=query)
 
     # saved views of the dashboard
 
-    def views(self) -> list[SavedView]:
-        return self._ask("GET", "/v1/views")
+    def views(self) -> list[shapes.SavedView]:
+        return self._request("GET", "/v1/views")
 
-    def put_view(self, name: str, address: str) -> SavedView:
+    def put_view(self, name: str, address: str) -> shapes.SavedView:
         """Save an address of the dashboard, such as `#/jobs?status=outage`, for everybody."""
-        return self._ask("PUT", f"/v1/views/{quote(name, safe='')}", body={"address": address})
+        return self._request("PUT", f"/v1/views/{_escape(name)}", body={"address": address})
 
-    def delete_view(self, name: str) -> SavedView:
-        return self._ask("DELETE", f"/v1/views/{quote(name, safe='')}")
+    def delete_view(self, name: str) -> shapes.SavedView:
+        return self._request("DELETE", f"/v1/views/{_escape(name)}")
 
     # calendars
 
-    def calendars(self) -> list[Calendar]:
-        return self._ask("GET", "/v1/calendars")
+    def calendars(self) -> list[shapes.Calendar]:
+        return self._request("GET", "/v1/calendars")
 
-    def calendar(self, name: str) -> Calendar:
-        return self._ask("GET", f"/v1/calendars/{quote(name, safe='')}")
+    def calendar(self, name: str) -> shapes.Calendar:
+        return self._request("GET", f"/v1/calendars/{_escape(name)}")
 
-    def calendar_times(self, name: str, *, count: int = 5) -> list[ExcludedTime]:
+    def calendar_times(self, name: str, *, count: int = 5) -> list[shapes.ExcludedTime]:
         """Return the next times that a calendar excludes, within a year."""
         query = {"count": str(count)}
-        return self._ask("GET", f"/v1/calendars/{quote(name, safe='')}/times", query=query)["times"]
+        return self._request("GET", f"/v1/calendars/{_escape(name)}/times", query=query)["times"]
 
-    def preview_calendar(self, calendar: Mapping[str, Any], *, count: int = 5) -> list[ExcludedTime]:
-        """Return the next times that a calendar would exclude, which need not exist."""
-        return self._ask("POST", "/v1/calendar/preview", query={"count": str(count)}, body=calendar)["times"]
+    def preview_calendar(self, calendar: Mapping[str, Any], *, count: int = 5) -> list[shapes.ExcludedTime]:
+        """Return the next times that a calendar would exclude. The calendar need not exist."""
+        return self._request("POST", "/v1/calendar/preview", query={"count": str(count)}, body=calendar)["times"]
 
-    def put_calendar(self, name: str, calendar: Mapping[str, Any]) -> Calendar:
+    def put_calendar(self, name: str, calendar: Mapping[str, Any]) -> shapes.Calendar:
         """Create or replace a calendar. The change applies to fires from now on."""
-        return self._ask("PUT", f"/v1/calendars/{quote(name, safe='')}", body=calendar)
+        return self._request("PUT", f"/v1/calendars/{_escape(name)}", body=calendar)
 
-    def delete_calendar(self, name: str) -> Calendar:
+    def delete_calendar(self, name: str) -> shapes.Calendar:
         """Delete a calendar, and return it as it was. Raises `Conflict` while jobs name it."""
-        return self._ask("DELETE", f"/v1/calendars/{quote(name, safe='')}")
+        return self._request("DELETE", f"/v1/calendars/{_escape(name)}")
 
     # secrets of jobs
 
-    def secrets(self) -> list[Secret]:
+    def secrets(self) -> list[shapes.Secret]:
         """Return the secrets that your roles cover, without their values."""
-        return self._ask("GET", "/v1/secrets")
+        return self._request("GET", "/v1/secrets")
 
     def put_secret(
         self, name: str, value: str | None = None, *, description: str | None = None, create: bool = False
-    ) -> Secret:
+    ) -> shapes.Secret:
         """Create or change a secret. What is None stays as it is. With `create`, raise `Conflict` if it exists."""
         headers = {"If-None-Match": "*"} if create else {}
         body = {"value": value, "description": description}
-        return self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body, headers=headers)
+        return self._request("PUT", f"/v1/secrets/{_escape(name)}", body=body, headers=headers)
 
-    def delete_secret(self, name: str) -> Secret:
+    def delete_secret(self, name: str) -> shapes.Secret:
         """Delete a secret, and return it as it was. Raises `Conflict` while jobs use it."""
-        return self._ask("DELETE", f"/v1/secrets/{quote(name, safe='')}")
+        return self._request("DELETE", f"/v1/secrets/{_escape(name)}")
 
     # notifications
 
-    def notifiers(self) -> list[Notifier]:
-        """Return the notifiers of packages that channels can use."""
-        return self._ask("GET", "/v1/notifiers")
+    def notifiers(self) -> list[shapes.Notifier]:
+        """Return the installed plug-ins through which channels can send notifications."""
+        return self._request("GET", "/v1/notifiers")
 
-    def channels(self) -> list[Channel]:
-        return self._ask("GET", "/v1/channels")
+    def channels(self) -> list[shapes.Channel]:
+        return self._request("GET", "/v1/channels")
 
-    def channel(self, name: str) -> Channel:
+    def channel(self, name: str) -> shapes.Channel:
         """Return a channel without its secrets."""
-        return self._ask("GET", f"/v1/channels/{quote(name, safe='')}")
+        return self._request("GET", f"/v1/channels/{_escape(name)}")
 
-    def put_channel(self, name: str, channel: Mapping[str, Any], *, dry_run: bool = False) -> ChangedChannel:
+    def put_channel(self, name: str, channel: Mapping[str, Any], *, dry_run: bool = False) -> shapes.ChangedChannel:
         """Create or replace a channel. Secrets that `channel` omits stay as they are. With `dry_run`, only check it and
         return what it would become."""
         query = {"dry_run": "true"} if dry_run else None
-        return self._ask("PUT", f"/v1/channels/{quote(name, safe='')}", query=query, body=channel)
+        return self._request("PUT", f"/v1/channels/{_escape(name)}", query=query, body=channel)
 
-    def delete_channel(self, name: str) -> Channel:
+    def delete_channel(self, name: str) -> shapes.Channel:
         """Delete a channel, and return it as it was. Raises `Conflict` while jobs name it."""
-        return self._ask("DELETE", f"/v1/channels/{quote(name, safe='')}")
+        return self._request("DELETE", f"/v1/channels/{_escape(name)}")
 
-    def test_channel(self, name: str) -> Channel:
+    def test_channel(self, name: str) -> shapes.Channel:
         """Send a test message. Raises `Unavailable` with the reason if it can't be sent."""
-        return self._ask("POST", f"/v1/channels/{quote(name, safe='')}/test")
+        return self._request("POST", f"/v1/channels/{_escape(name)}/test")
 
-    def notifications(self, query: Mapping[str, str] | None = None) -> list[Notification]:
+    def notifications(self, query: Mapping[str, str] | None = None) -> list[shapes.Notification]:
         """Return the latest notifications, newest first. `query` may have `job`, `channel`, `since`, `until` and
         `limit`."""
-        return self._ask("GET", "/v1/notifications", query=query)
+        return self._request("GET", "/v1/notifications", query=query)
 
-    def silences(self, job: str = "") -> list[Silence]:
-        """Return the silences that are not over, oldest first. With `job`, only those that name it, also by a
-        pattern."""
-        return self._ask("GET", "/v1/silences", query={"job": job} if job else None)
+    def silences(self, job: str = "") -> list[shapes.Silence]:
+        """Return the silences that have not ended, oldest first. With `job`, return only those that match its name."""
+        return self._request("GET", "/v1/silences", query={"job": job} if job else None)
 
-    def create_silence(self, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Silence:
+    def create_silence(self, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> shapes.Silence:
         """Hold back messages. `body` may have `jobs`, `nodes`, `channels`, `for` or `until`, `until_success`, `windows`
         and `reason`."""
         return self._post_once("/v1/silences", body, idempotency_key)
 
-    def delete_silence(self, id: str) -> Silence:
+    def delete_silence(self, id: str) -> shapes.Silence:
         """End a silence, and return it as it was."""
-        return self._ask("DELETE", f"/v1/silences/{quote(id, safe='')}")
+        return self._request("DELETE", f"/v1/silences/{_escape(id)}")
 
-    def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> Silence:
-        """Take a job's failure. `body` may have `for`, `reason`, `name`, and `to` for the colleague who gets it.
-        Raises `Conflict` if the job is not broken."""
-        return self._ask("POST", f"{_job(job)}/acknowledgement", body=body or {})
+    def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> shapes.Silence:
+        """Acknowledge a job's failure, which stops reminders. `body` may have `for`, `reason`, `name`, and `to` for the
+        user to assign it to. Raises `Conflict` if the job is not failing."""
+        return self._request("POST", f"{_job_path(job)}/acknowledgement", body=body or {})
 
-    def unacknowledge(self, job: str) -> Silence:
-        """Give a job's failure back to everybody. Raises `NotFound` if nobody has taken it."""
-        return self._ask("DELETE", f"{_job(job)}/acknowledgement")
+    def unacknowledge(self, job: str) -> shapes.Silence:
+        """Withdraw the acknowledgement of a job's failure. Raises `NotFound` if there is none."""
+        return self._request("DELETE", f"{_job_path(job)}/acknowledgement")
 
-    def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> Iterator[Act]:
-        """Yield who did or tried what, newest first. `limit` is the most to yield (0: no limit).
+    def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> Iterator[shapes.Act]:
+        """Yield the events of the audit log, newest first. `limit` is the most to yield (0: no limit).
 
         `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`. With `job_values`,
-        acts on jobs have their old and new values, too."""
-        yield from self._pages("/v1/activity", query, limit, 200 if query and "job_values" in query else 1000)
+        events about jobs have their old and new values, too."""
+        yield from self._paginate("/v1/activity", query, limit, 200 if query and "job_values" in query else 1000)
 
-    def recipients(self, job: str) -> Recipients:
-        """Say who is told about a job, and of what."""
-        return self._ask("GET", f"{_job(job)}/recipients")
+    def recipients(self, job: str) -> shapes.Recipients:
+        """Return which channels are notified about a job, and of which events."""
+        return self._request("GET", f"{_job_path(job)}/recipients")
 
-    def preview_recipients(self, definition: Mapping[str, Any]) -> Recipients:
-        """Say who would be told about a job with this definition, which need not exist."""
-        return self._ask("POST", "/v1/notifications/preview", body=definition)
+    def preview_recipients(self, definition: Mapping[str, Any]) -> shapes.Recipients:
+        """Return which channels would be notified about a job with this definition. The job need not exist."""
+        return self._request("POST", "/v1/notifications/preview", body=definition)
 
     # roles and tokens
 
-    def roles(self) -> list[Role]:
+    def roles(self) -> list[shapes.Role]:
         """Return the roles, the built-in ones first."""
-        return self._ask("GET", "/v1/roles")
+        return self._request("GET", "/v1/roles")
 
-    def role(self, name: str) -> Role:
-        return self._ask("GET", f"/v1/roles/{quote(name, safe='')}")
+    def role(self, name: str) -> shapes.Role:
+        return self._request("GET", f"/v1/roles/{_escape(name)}")
 
-    def put_role(self, name: str, role: Mapping[str, Any]) -> Role:
-        """Create or replace a role. It counts at once for everybody who has it."""
-        return self._ask("PUT", f"/v1/roles/{quote(name, safe='')}", body=role)
+    def put_role(self, name: str, role: Mapping[str, Any]) -> shapes.Role:
+        """Create or replace a role. The change applies at once to everybody who has it."""
+        return self._request("PUT", f"/v1/roles/{_escape(name)}", body=role)
 
-    def delete_role(self, name: str) -> Role:
+    def delete_role(self, name: str) -> shapes.Role:
         """Delete a role, and return it as it was. Raises `Conflict` while tokens have it."""
-        return self._ask("DELETE", f"/v1/roles/{quote(name, safe='')}")
+        return self._request("DELETE", f"/v1/roles/{_escape(name)}")
 
-    def tokens(self) -> list[Token]:
-        """Return the tokens that administrators have made, without their texts."""
-        return self._ask("GET", "/v1/tokens")
+    def tokens(self) -> list[shapes.Token]:
+        """Return the tokens that administrators have made, without their secret values."""
+        return self._request("GET", "/v1/tokens")
 
-    def create_token(self, name: str, roles: Sequence[str], *, expires_in: str = "", expires_at: str = "") -> Token:
+    def create_token(
+        self, name: str, roles: Sequence[str], *, expires_in: str = "", expires_at: str = ""
+    ) -> shapes.Token:
         """Make a token with these roles. It expires after a duration such as `90d`, at a time (RFC 3339), or never.
-        Only this answer contains its text, as `token`."""
+        Only this response contains its secret value, as `token`."""
         expiry = {field: text for field, text in (("expires_in", expires_in), ("expires_at", expires_at)) if text}
-        return self._ask("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
+        return self._request("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
 
-    def revoke_token(self, name: str) -> Token:
+    def revoke_token(self, name: str) -> shapes.Token:
         """Revoke a token, and return it as it was, with the `links` that have ended."""
-        return self._ask("DELETE", f"/v1/tokens/{quote(name, safe='')}")
+        return self._request("DELETE", f"/v1/tokens/{_escape(name)}")
 
-    def sessions(self) -> list[Session]:
-        """Return the sessions of people who have signed in at the identity provider, the newest first."""
-        return self._ask("GET", "/v1/sessions")
+    def sessions(self) -> list[shapes.Session]:
+        """Return the sessions of users who have signed in at the identity provider, the newest first."""
+        return self._request("GET", "/v1/sessions")
 
-    def end_session(self, session: str) -> Session:
+    def end_session(self, session: str) -> shapes.Session:
         """End a session, and return it as it was."""
-        return self._ask("DELETE", f"/v1/sessions/{quote(session, safe='')}")
+        return self._request("DELETE", f"/v1/sessions/{_escape(session)}")
 
-    def end_person(self, name: str) -> Leaver:
-        """End the sessions and links of somebody who leaves, and revoke the token of their name."""
-        return self._ask("DELETE", f"/v1/people/{quote(name, safe='')}")
+    def end_person(self, name: str) -> shapes.Leaver:
+        """End the sessions and signed links of a user, and revoke the token with the user's name."""
+        return self._request("DELETE", f"/v1/people/{_escape(name)}")
 
-    def whoami(self) -> Caller:
-        """Return who the server takes this client for, and what its roles allow."""
-        return self._ask("GET", "/v1/whoami")
+    def whoami(self) -> shapes.Caller:
+        """Return the identity that the server sees for this client, and its permissions."""
+        return self._request("GET", "/v1/whoami")
 
     # executions
 
     def executions(
         self, job: str = "", query: Mapping[str, str] | None = None, *, limit: int = 0, page: int = 100
-    ) -> Iterator[Execution]:
+    ) -> Iterator[shapes.Execution]:
         """Yield the executions of one job, or of all jobs, newest first. `limit` is the most to yield (0: no limit).
 
         Fires that were skipped or missed, and runs that wait, are among them. They are fetched as you iterate, `page`
         at a time. Pages of more than 100 contain less of each output."""
         query = {"skipped": "true", **(query or {})} if job else query
-        yield from self._pages(f"{_job(job)}/executions" if job else "/v1/executions", query, limit, page)
+        yield from self._paginate(f"{_job_path(job)}/executions" if job else "/v1/executions", query, limit, page)
 
-    def _pages(self, path: str, query: Mapping[str, str] | None, limit: int, page: int) -> Iterator[Any]:
+    def _paginate(self, path: str, query: Mapping[str, str] | None, limit: int, page: int) -> Iterator[Any]:
         """Yield the items of a list that the server returns in pages."""
         cursor: str | None = ""
-        left = limit
+        remaining = limit
         while cursor is not None:
-            wanted = {**(query or {}), "limit": str(min(left, page) if limit else page)}
-            page_query = {**wanted, "cursor": cursor} if cursor else wanted
-            answer, headers, _ = self._http.request("GET", path, query=page_query)
-            found: list[Any] = answer
-            yield from found[:left] if limit else found
-            left -= len(found)
+            page_query = {**(query or {}), "limit": str(min(remaining, page) if limit else page)}
+            if cursor:
+                page_query["cursor"] = cursor
+            response, headers, _ = self._http.request("GET", path, query=page_query)
+            items: list[Any] = response
+            yield from items[:remaining] if limit else items
+            remaining -= len(items)
             # When searching, a page may be empty although more pages follow.
-            cursor = headers.get("X-Next-Cursor") if left > 0 or not limit else None
+            cursor = headers.get("X-Next-Cursor") if remaining > 0 or not limit else None
 
     def add_executions(self, job: str, executions: Sequence[Mapping[str, Any]], *, count: bool = False) -> int:
         """Add finished executions from another system to a job's history. Return how many were stored.
 
-        With `count`, the job's counters and figures include each of them once. Then add them in the order in which they
+        With `count`, the job's counters and statistics include each of them once. Then add them in the order that they
         ended."""
         query = {"count": "true"} if count else {}
-        return int(self._ask("POST", f"{_job(job)}/executions", query=query, body=executions)["stored"])
+        return int(self._request("POST", f"{_job_path(job)}/executions", query=query, body=executions)["stored"])
 
-    def execution(self, job: str, execution: str, *, output: bool = True) -> Execution:
+    def execution(self, job: str, execution: str, *, output: bool = True) -> shapes.Execution:
         """Return an execution, by its id or its external id. `job` may be empty if no other job has an execution with
         this id."""
-        path = _execution(job, execution) if job else f"/v1/executions/{quote(execution, safe='')}"
-        return self._ask("GET", path, query={} if output else {"output_size_limit": "0"})
+        path = _execution_path(job, execution) if job else f"/v1/executions/{_escape(execution)}"
+        return self._request("GET", path, query={} if output else {"output_size_limit": "0"})
 
     def output(self, job: str, execution: str, offset: int = 0) -> Iterator[Chunk]:
         """Yield an execution's stored output from byte `offset`, or from the first byte after it that is still kept."""
         position, size = offset, offset + 1
-        while position < size:  # an answer ends where bytes are missing
+        while position < size:  # a response ends at a gap in the stored output
             query = {"offset": str(position)}
-            with self._http.stream(f"{_execution(job, execution)}/output", query, "*/*") as stream:
+            with self._http.stream(f"{_execution_path(job, execution)}/output", query, "*/*") as stream:
                 position = int(stream.headers.get("X-Output-Start", position))
                 size = int(stream.headers.get("X-Output-Size", 0))
                 for data in stream.chunks():
@@ -652,7 +607,7 @@ class Client:
     def follow(self, job: str, execution: str, offset: int = 0) -> Iterator[Piece]:
         """Yield an execution's output from byte `offset` as it is written, until the execution ends."""
         query = {"follow": "true", "offset": str(offset)}
-        with self._http.stream(f"{_execution(job, execution)}/output", query, "text/event-stream") as stream:
+        with self._http.stream(f"{_execution_path(job, execution)}/output", query, "text/event-stream") as stream:
             for event, data, id in stream.events():
                 if event == "end":
                     return
@@ -661,171 +616,177 @@ class Client:
                     yield Piece(piece["offset"], int(id), piece["data"])
         raise Unreachable(f"{self.url} closed the connection before the execution had ended")
 
-    def kill(self, job: str, execution: str) -> Execution:
+    def kill(self, job: str, execution: str) -> shapes.Execution:
         """End an execution: send TERM to all its processes, and KILL after its grace period."""
-        return self._ask("POST", f"{_execution(job, execution)}/kill")
+        return self._request("POST", f"{_execution_path(job, execution)}/kill")
 
-    def stats(self, days: int = 30) -> list[Day]:
+    def stats(self, days: int = 30) -> list[shapes.Day]:
         """Return the number of successes and failures on each of the last days (UTC), oldest first."""
-        return self._ask("GET", "/v1/stats", query={"days": str(days)})["stats"]
+        return self._request("GET", "/v1/stats", query={"days": str(days)})["stats"]
 
     def overview(self) -> dict[str, Any]:
         """Return the cluster's health, running executions, the last day's problems, and upcoming fires."""
-        return self._ask("GET", "/v1/overview")
+        return self._request("GET", "/v1/overview")
 
     def period(self, since: str = "", until: str = "") -> dict[str, Any]:
         """Return what happened between two times, by default in the last day, and which jobs are still broken."""
         query = {"since": since, "until": until}
-        return self._ask("GET", "/v1/period", query={name: time for name, time in query.items() if time})
+        return self._request("GET", "/v1/period", query={name: time for name, time in query.items() if time})
 
-    def busy(self) -> list[Execution]:
+    def busy(self) -> list[shapes.Execution]:
         """Return the running executions on all nodes."""
-        return self._ask("GET", "/v1/busy")
+        return self._request("GET", "/v1/busy")
 
     # cluster
 
-    def members(self) -> list[Member]:
-        return self._ask("GET", "/v1/members")
+    def members(self) -> list[shapes.Member]:
+        return self._request("GET", "/v1/members")
 
-    def leader(self) -> Member:
+    def leader(self) -> shapes.Member:
         """Return the leader. Raises `Unavailable` if there is none."""
-        return self._ask("GET", "/v1/leader")
+        return self._request("GET", "/v1/leader")
 
     def health(self) -> tuple[bool, dict[str, Any]]:
         """Return whether this server is healthy, and details: the leader, the state of its store, and any problems."""
-        answer, _, status = self._http.request("GET", "/health", fine=503)
-        return status == 200, answer
+        response, _, status = self._http.request("GET", "/health", fine=503)
+        return status == 200, response
 
     def index(self) -> dict[str, dict[str, str]]:
         """Return a summary of this server: `agent` (with its name), `serf` and `tags`."""
-        return self._ask("GET", "/v1")
+        return self._request("GET", "/v1")
 
     def leave(self, node: str = "") -> None:
         """Make a node leave the cluster and stop; by default this server."""
-        self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/leave" if node else "/v1/leave")
+        self._request("POST", f"/v1/nodes/{_escape(node)}/leave" if node else "/v1/leave")
 
-    def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> Drill:
-        """In about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, only if that server
-        leads; with `dry_run`, only return what would happen. Raises `Conflict` if the cluster is not fit for it."""
+    def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> shapes.Drill:
+        """Test failover: in about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, do so
+        only if that server leads. `dry_run` only returns the plan. Raises `Conflict` if the cluster isn't ready."""
         body = {"fault": fault, "duration": duration, "node": node, "dry_run": dry_run}
-        return self._ask("POST", "/v1/drill", body=body)
+        return self._request("POST", "/v1/drill", body=body)
 
-    def drill_result(self) -> DrillResult | None:
-        """Return what the drill has shown; None until it is over. Then delete its `probe`."""
-        return self._ask("GET", "/v1/drill")
+    def drill_result(self) -> shapes.DrillResult | None:
+        """Return the drill's result, or None while it runs. Afterwards, delete the job that the drill's `probe`
+        names."""
+        return self._request("GET", "/v1/drill")
 
-    def node_impact(self, node: str, *, limit: int = 100) -> NodeImpact:
+    def node_impact(self, node: str, *, limit: int = 100) -> shapes.NodeImpact:
         """Return the jobs that have no node, or fewer, while this one is out of service."""
-        return self._ask("GET", f"/v1/nodes/{quote(node, safe='')}/impact", query={"limit": str(limit)})
+        return self._request("GET", f"/v1/nodes/{_escape(node)}/impact", query={"limit": str(limit)})
 
-    def drain(self, node: str) -> Member:
+    def drain(self, node: str) -> shapes.Member:
         """Drain a node, so that it gets no new runs."""
-        return self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/drain")
+        return self._request("POST", f"/v1/nodes/{_escape(node)}/drain")
 
-    def undrain(self, node: str) -> Member:
+    def undrain(self, node: str) -> shapes.Member:
         """Stop draining a node, so that it gets runs again."""
-        return self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/undrain")
+        return self._request("POST", f"/v1/nodes/{_escape(node)}/undrain")
 
-    def peers(self) -> list[Peer]:
+    def peers(self) -> list[shapes.Peer]:
         """Return the servers that take part in the election, as this server sees them."""
-        return self._ask("GET", "/v1/raft/peers")
+        return self._request("GET", "/v1/raft/peers")
 
-    def store(self) -> ClusterStore:
+    def store(self) -> shapes.ClusterStore:
         """Return the kind of store, and the servers that keep an embedded one."""
-        return self._ask("GET", "/v1/store")
+        return self._request("GET", "/v1/store")
 
     def remove_node(self, node: str) -> None:
-        """Remove a node that is gone for good. A server loses its seat in an embedded store."""
-        self._ask("DELETE", f"/v1/nodes/{quote(node, safe='')}")
+        """Remove a node that is gone for good. A server loses its membership of an embedded store."""
+        self._request("DELETE", f"/v1/nodes/{_escape(node)}")
 
-    def join_command(self, *, agent: bool = False) -> JoinCommand:
+    def join_command(self, *, agent: bool = False) -> shapes.JoinCommand:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""
-        return self._ask("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
+        return self._request("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
 
-    def untagged(self) -> Untagged:
+    def untagged(self) -> shapes.Untagged:
         """Return the jobs that run more than once when a cluster of one node grows, because they have no tags."""
-        return self._ask("GET", "/v1/untagged")
+        return self._request("GET", "/v1/untagged")
 
-    def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> UntaggedChoice:
-        """Let these jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` may name
+    def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> shapes.UntaggedChoice:
+        """Let untagged jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` names
         which to change. Repeat the call while the result has `more`."""
-        return self._ask("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
+        return self._request("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
 
-    def keys(self) -> KeyReport:
+    def keys(self) -> shapes.KeyReport:
         """Return the gossip keys of all nodes. Needs a token with the scope `write`."""
-        return self._ask("GET", "/v1/keyring")
+        return self._request("GET", "/v1/keyring")
 
-    def change_keys(self, operation: str, key: str) -> KeyReport:
+    def change_keys(self, operation: str, key: str) -> shapes.KeyReport:
         """Change the gossip keys of all nodes. `operation` is `install`, `use` or `remove`, and `key` is in base64."""
-        return self._ask("POST", f"/v1/keyring/{operation}", body={"key": key})
+        return self._request("POST", f"/v1/keyring/{operation}", body={"key": key})
 
-    def settings(self) -> ClusterSettings:
+    def settings(self) -> shapes.ClusterSettings:
         """Return the settings of the whole cluster."""
-        return self._ask("GET", "/v1/settings")
+        return self._request("GET", "/v1/settings")
 
-    def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> ClusterSettings:
-        """Replace the environment of all runs. A `timezone` becomes that of the jobs that name none."""
-        return self._ask("PUT", "/v1/settings", body={"env": dict(env)} | ({"timezone": timezone} if timezone else {}))
+    def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> shapes.ClusterSettings:
+        """Replace the environment of all runs. `timezone`, if given, becomes the default time zone of jobs."""
+        body = {"env": dict(env)} | ({"timezone": timezone} if timezone else {})
+        return self._request("PUT", "/v1/settings", body=body)
 
-    def retention(self) -> Retention:
+    def retention(self) -> shapes.Retention:
         """Return how much the history keeps."""
-        return self._ask("GET", "/v1/retention")
+        return self._request("GET", "/v1/retention")
 
-    def paused(self) -> Pause:
-        return self._ask("GET", "/v1/pause")
+    def paused(self) -> shapes.Pause:
+        return self._request("GET", "/v1/pause")
 
-    def pause(self, reason: str = "") -> Pause:
+    def pause(self, reason: str = "") -> shapes.Pause:
         """Pause all scheduling in the cluster. Runs in flight continue."""
-        return self._ask("POST", "/v1/pause", body={"reason": reason})
+        return self._request("POST", "/v1/pause", body={"reason": reason})
 
-    def unpause(self) -> Pause:
-        return self._ask("POST", "/v1/unpause")
+    def unpause(self) -> shapes.Pause:
+        return self._request("POST", "/v1/unpause")
 
-    def standby(self) -> Standby:
+    def standby(self) -> shapes.Standby:
         """Return whether this cluster schedules or stands by for another one."""
-        return self._ask("GET", "/v1/standby")
+        return self._request("GET", "/v1/standby")
 
-    def promote(self, *, force: bool = False) -> Standby:
-        """Make this cluster schedule, and the other one stand by. With `force`, even if that can't be stopped."""
-        return self._ask("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
+    def promote(self, *, force: bool = False) -> shapes.Standby:
+        """Make this standby cluster the active one. With `force`, do so even if the other cluster can't be stopped."""
+        return self._request("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
 
-    def follow_other(self) -> Standby:
+    def follow_other(self) -> shapes.Standby:
         """Make this cluster stand by, and replace its jobs with those of the other one."""
-        return self._ask("POST", "/v1/standby/follow")
+        return self._request("POST", "/v1/standby/follow")
 
     def _post_once(self, path: str, body: Mapping[str, Any] | None, key: str | None) -> Any:
         """Send a request with an Idempotency-Key, by default a new one. Repeat it if its outcome is unknown."""
         headers = {"Idempotency-Key": os.urandom(16).hex() if key is None else key}
-        for pause in _REPEAT_AFTER:
+        for pause in _RETRY_DELAYS_SECONDS:
             try:
-                return self._ask("POST", path, body=body, headers=headers)
+                return self._request("POST", path, body=body, headers=headers)
             except (Unreachable, Unavailable):
-                if not self._honours_keys():
+                if not self._is_retry_safe():
                     raise
             self._http.sleep(pause)
-        return self._ask("POST", path, body=body, headers=headers)
+        return self._request("POST", path, body=body, headers=headers)
 
-    def _honours_keys(self) -> bool:
-        """Whether a server answers, and none is so old that it would carry out a repeated request again."""
+    def _is_retry_safe(self) -> bool:
+        """Return whether a server answers, and all servers are recent enough to honour an Idempotency-Key."""
         try:
-            nodes = self._ask("GET", "/v1/nodes")
+            nodes = self._request("GET", "/v1/nodes")
         except ClientError:
             return False
         versions = {node["version"] for node in nodes if node["server"] and node["status"] != "left"}
-        return versions.isdisjoint(_BEFORE_KEYS)
+        return versions.isdisjoint(_RELEASES_WITHOUT_IDEMPOTENCY)
 
-    def _ask(self, method: str, path: str, **options: Any) -> Any:
+    def _request(self, method: str, path: str, **options: Any) -> Any:
         """Send a request and return the JSON of the response. `options` are those of the transport's `request`."""
         return self._http.request(method, path, **options)[0]
 
 
-def _job(name: str) -> str:
-    return f"/v1/jobs/{quote(name, safe='')}"
+def _escape(segment: str) -> str:
+    return quote(segment, safe="")
 
 
-def _record(job: str, record: str) -> str:
-    return f"{_job(job)}/records/{quote(record, safe='')}"
+def _job_path(name: str) -> str:
+    return f"/v1/jobs/{_escape(name)}"
 
 
-def _execution(job: str, execution: str) -> str:
-    return f"{_job(job)}/executions/{quote(execution, safe='')}"
+def _record_path(job: str, record: str) -> str:
+    return f"{_job_path(job)}/records/{_escape(record)}"
+
+
+def _execution_path(job: str, execution: str) -> str:
+    return f"{_job_path(job)}/executions/{_escape(execution)}"

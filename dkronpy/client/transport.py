@@ -1,4 +1,4 @@
-"""Requests, and their retries."""
+"""Sends the HTTP requests of `Client`, turns error responses into exceptions, and paces the polling of a server."""
 
 from __future__ import annotations
 
@@ -22,56 +22,54 @@ if TYPE_CHECKING:
 # ---- Decides how long to wait before asking a server again, and when to give up.
 
 PATIENCE: Final = 60.0
-"""Seconds to keep asking while no server answers."""
-_RETRY: Final = 1.0
-"""Seconds to wait after such an attempt."""
-_FIRST: Final = 0.1
-_LONGEST: Final = 2.0
-"""Seconds to wait after an answer: at first, and at most."""
+"""Polling gives up when no server has answered for this many seconds."""
+_RETRY_SECONDS: Final = 1.0
+_FIRST_POLL_SECONDS: Final = 0.1
+_MAX_POLL_SECONDS: Final = 2.0
 
 
 class Waiting:
-    """A wait for something that may take at most `timeout` seconds (None: any time). Both methods return how many
-    seconds to wait before the next request, and raise TimeoutError with the text `late` if the time is up."""
+    """Paces a polling loop that may last `timeout` seconds (None: for ever). Both methods return the seconds to sleep
+    before the next request, and raise TimeoutError with the message `late` if the time is up."""
 
     def __init__(self, timeout: float | None = None, late: str = "") -> None:
-        self._last_answer = monotonic()
-        self._end = None if timeout is None else self._last_answer + timeout
-        self._late = late
-        self._pause = _FIRST
+        self._last_response = monotonic()
+        self._deadline = None if timeout is None else self._last_response + timeout
+        self._timeout_message = late
+        self._pause = _FIRST_POLL_SECONDS
 
     def answered(self) -> float:
-        """Take note that the server has answered: not yet."""
-        self._last_answer = monotonic()
-        pause, self._pause = self._pause, min(self._pause * 1.5, _LONGEST)
-        return self._within(pause)
+        """Record that the server has answered, but the awaited event has not happened yet."""
+        self._last_response = monotonic()
+        pause, self._pause = self._pause, min(self._pause * 1.5, _MAX_POLL_SECONDS)
+        return self._limit_to_deadline(pause)
 
     def failed(self, error: Unreachable | Unavailable) -> float:
-        """Take note that no server has answered. Raises the error if none has for `PATIENCE` seconds."""
-        if monotonic() - self._last_answer > PATIENCE:
+        """Record a failed request. Raises `error` if no server has answered for `PATIENCE` seconds."""
+        if monotonic() - self._last_response > PATIENCE:
             raise error
-        return self._within(_RETRY)
+        return self._limit_to_deadline(_RETRY_SECONDS)
 
-    def _within(self, pause: float) -> float:
-        if self._end is None:
+    def _limit_to_deadline(self, pause: float) -> float:
+        if self._deadline is None:
             return pause
-        left = self._end - monotonic()
-        if left <= 0:
-            raise TimeoutError(self._late)
-        return min(pause, left)
+        remaining = self._deadline - monotonic()
+        if remaining <= 0:
+            raise TimeoutError(self._timeout_message)
+        return min(pause, remaining)
 
 
 # ---- Sends requests over a persistent connection and reads streamed responses. Knows HTTP and JSON, but not the
 # routes.
 
-_CHUNK: Final = 64 * 1024
-_LONGEST_TEXT: Final = 300
-"""The most characters in a plain-text error that is shown. Longer texts are usually a proxy's error page."""
-_SYSTEM: Final = Certificates()
+_CHUNK_BYTES: Final = 64 * 1024
+_MAX_ERROR_TEXT_BYTES: Final = 300
+"""A longer plain-text error is not shown, because it is usually a proxy's error page."""
+_SYSTEM_CERTIFICATES: Final = Certificates()
 """Trusts the system's authorities, and presents no certificate."""
-_TOKEN: Final = re.compile(r"[\x21-\x7e]+")
-_BROKEN: Final = (OSError, BrokenResponse, UnicodeError)
-"""What a connection raises if no complete response arrives. UnicodeError means an invalid host name."""
+_TOKEN_PATTERN: Final = re.compile(r"[\x21-\x7e]+")
+_CONNECTION_ERRORS: Final = (OSError, BrokenResponse, UnicodeError)
+"""A connection raises these if no complete response arrives. UnicodeError means an invalid host name."""
 
 
 def checked_url(url: str, token: str) -> tuple[SplitResult, str]:
@@ -81,7 +79,7 @@ def checked_url(url: str, token: str) -> tuple[SplitResult, str]:
         raise ValueError(f"{url!r} is not the URL of a server: write one such as https://cron.example.com:8080")
     if parts.username is not None:
         raise ValueError("the URL must not contain a user or password: use a token")
-    if token and not _TOKEN.fullmatch(token):
+    if token and not _TOKEN_PATTERN.fullmatch(token):
         raise ValueError("the token contains characters that are not allowed, such as a line break or a space")
     return parts, parts.hostname
 
@@ -93,8 +91,8 @@ def headers_for(token: str) -> dict[str, str]:
 
 
 def unreachable(url: str, timeout: float, error: Exception, tls: Certificates | None = None) -> Unreachable:
-    """Return the `Unreachable` to raise for an `error` during a request to `url` with this `timeout` (s). `tls` has the
-    files for https if the connection may be new."""
+    """Translate a connection error into the `Unreachable` to raise. `timeout` is in seconds. Pass `tls` if the error
+    may come from a TLS handshake."""
     if isinstance(error, TimeoutError):
         return Unreachable(f"{url} did not answer within {timeout:g} s")
     if tls is not None:
@@ -109,11 +107,11 @@ def unreachable(url: str, timeout: float, error: Exception, tls: Certificates | 
 class Transport:
     """The connection to a server. Requests raise `Unreachable`, `Refused` or a subclass of it."""
 
-    def __init__(self, url: str, token: str, timeout: float, files: Certificates = _SYSTEM) -> None:
+    def __init__(self, url: str, token: str, timeout: float, files: Certificates = _SYSTEM_CERTIFICATES) -> None:
         """Does not connect yet. `files` are for https. Raises ValueError if the URL or the token is invalid."""
         parts, host = checked_url(url, token)
         path = parts.path.rstrip("/")
-        self._base = quote(path, safe="/%:@!$&'()*+,;=")
+        self._base_path = quote(path, safe="/%:@!$&'()*+,;=")
         self.url: Final = f"{parts.scheme}://{parts.netloc}{path}"
         self._address = (host, parts.port)
         self._tls = files if parts.scheme == "https" else None
@@ -144,33 +142,34 @@ class Transport:
         """Send a request, with `body` as JSON unless it is bytes. Return the response's JSON (None if it is 204),
         headers and status. Raises `Refused` or a subclass for an error status other than `fine`."""
         raw = isinstance(body, bytes)
-        sent = body if raw or body is None else json.dumps(body).encode()
-        kind = {"Content-Type": "application/octet-stream" if raw else "application/json"} if sent else {}
-        asked = {**self._headers, **kind, **(headers or {})}
-        target = self._target(path, query)
-        kept = self._connection.kept
+        data = body if raw or body is None else json.dumps(body).encode()
+        content_type = {"Content-Type": "application/octet-stream" if raw else "application/json"} if data else {}
+        all_headers = {**self._headers, **content_type, **(headers or {})}
+        target = self._build_target(path, query)
+        is_reused = self._connection.kept
         try:
-            response, answer = self._exchange(method, target, sent, asked)
+            response, content = self._exchange(method, target, data, all_headers)
         except Unreachable:
-            if not kept or method != "GET":
+            # The server may have closed the idle connection. Only a GET is safe to repeat on a new one.
+            if not is_reused or method != "GET":
                 raise
-            response, answer = self._exchange(method, target, sent, asked)  # the server had closed the idle connection
+            response, content = self._exchange(method, target, data, all_headers)
         self.stale_since = response.headers.get("X-Stale-Since")
-        if response.status != fine:
-            check(response.status, response.reason, answer)
-        try:
-            return json.loads(answer) if response.status != 204 else None, response.headers, response.status
-        except ValueError as error:
-            raise Unreachable(f"{self.url} did not answer with JSON: is it the address of a dkron server?") from error
+        return (
+            decode_response(self.url, response.status, response.reason, content, fine),
+            response.headers,
+            response.status,
+        )
 
     @contextmanager
     def stream(self, path: str, query: Mapping[str, str], accept: str) -> Generator[Stream]:
         """Open a streamed response on a separate connection."""
         with closing(self._connect()) as connection:
             try:
-                response = connection.request("GET", self._target(path, query), {**self._headers, "Accept": accept})
+                headers = {**self._headers, "Accept": accept}
+                response = connection.request("GET", self._build_target(path, query), headers)
                 refusal = response.body.read() if response.status != 200 else b""
-            except _BROKEN as error:
+            except _CONNECTION_ERRORS as error:
                 raise unreachable(self.url, self._timeout, error, self._tls) from error
             check(response.status, response.reason, refusal)
             yield Stream(self, response)
@@ -178,15 +177,15 @@ class Transport:
     def read(self, response: Response, *, line: bool) -> bytes:
         """Return the next bytes or the next line of a response; empty at its end."""
         try:
-            return response.body.readline() if line else response.body.read1(_CHUNK)
-        except _BROKEN as error:
+            return response.body.readline() if line else response.body.read1(_CHUNK_BYTES)
+        except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
 
     def _connect(self) -> Connection:
         return Connection(*self._address, self._timeout, tls=self._tls)
 
-    def _target(self, path: str, query: Mapping[str, str] | None) -> str:
-        return f"{self._base}{path}?{urlencode(query)}" if query else self._base + path
+    def _build_target(self, path: str, query: Mapping[str, str] | None) -> str:
+        return f"{self._base_path}{path}?{urlencode(query)}" if query else self._base_path + path
 
     def _exchange(
         self, method: str, target: str, body: bytes | None, headers: Mapping[str, str]
@@ -194,7 +193,7 @@ class Transport:
         try:
             response = self._connection.request(method, target, headers, body)
             return response, response.body.read()
-        except _BROKEN as error:
+        except _CONNECTION_ERRORS as error:
             self._connection.close()
             raise unreachable(self.url, self._timeout, error, self._tls) from error
 
@@ -246,6 +245,16 @@ class EventParser:
         return None
 
 
+def decode_response(url: str, status: int, reason: str | None, body: bytes, allowed_status: int) -> Any:
+    """Return the JSON of a response, or None for 204. Raises `Refused` for an error other than `allowed_status`."""
+    if status != allowed_status:
+        check(status, reason, body)
+    try:
+        return json.loads(body) if status != 204 else None
+    except ValueError as error:
+        raise Unreachable(f"{url} did not answer with JSON: is it the address of a dkron server?") from error
+
+
 def check(status: int, reason: str | None, body: bytes) -> None:
     """Raise the error for a response, unless its status is 2xx."""
     if 200 <= status < 300:
@@ -253,10 +262,10 @@ def check(status: int, reason: str | None, body: bytes) -> None:
     try:
         problem: Any = json.loads(body)
     except ValueError:
-        problem = body.decode(errors="replace").strip() if len(body) <= _LONGEST_TEXT else ""
+        problem = body.decode(errors="replace").strip() if len(body) <= _MAX_ERROR_TEXT_BYTES else ""
     if not isinstance(problem, dict):  # an error from a proxy
         problem = {"detail": str(problem)}
-    said: dict[str, Any] = problem
-    errors = tuple(FieldError(str(e.get("field", "")), str(e.get("message", ""))) for e in said.get("errors") or ())
-    title = str(said.get("title") or f"{status} {reason}")
-    raise REFUSALS.get(status, Refused)(status, title, str(said.get("detail") or ""), errors)
+    details: dict[str, Any] = problem
+    errors = tuple(FieldError(str(e.get("field", "")), str(e.get("message", ""))) for e in details.get("errors") or ())
+    title = str(details.get("title") or f"{status} {reason}")
+    raise REFUSALS.get(status, Refused)(status, title, str(details.get("detail") or ""), errors)

@@ -1,4 +1,4 @@
-"""The client's errors and small values."""
+"""Defines the exceptions that both Python clients raise, and their types for job output and TLS files."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Unavailable(Refused):
 
 
 REFUSALS: Final = {404: NotFound, 409: Conflict, 412: Conflict, 502: Unavailable, 503: Unavailable, 504: Unavailable}
-"""The statuses that have their own subclass."""
+"""Maps HTTP statuses to the subclasses of `Refused`."""
 
 
 # ---- Parts of an execution's output.
@@ -73,8 +73,7 @@ class Piece(NamedTuple):
     data: str
 
 
-# ---- The files that a client needs for TLS, if the system's authorities don't know the server, or it wants a
-# certificate.
+# ---- The files for TLS.
 
 
 class Certificates(NamedTuple):
@@ -87,15 +86,16 @@ class Certificates(NamedTuple):
 
 
 def certificates(ca_file: str | None = None, cert_file: str | None = None, key_file: str | None = None) -> Certificates:
-    """Return these files. None means the one that $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE or $DKRON_API_KEY_FILE
-    names, but a given certificate does not go with the key of another. Raises ValueError."""
+    """Return the files for TLS. A file that is None defaults to $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE or
+    $DKRON_API_KEY_FILE. Raises ValueError for a key without a certificate."""
     if cert_file is not None:
+        # The key in the environment belongs to another certificate.
         key_file = key_file or ""
-    files = Certificates(_chosen(ca_file, "CA"), _chosen(cert_file, "CERT"), _chosen(key_file, "KEY"))
+    files = Certificates(_choose_file(ca_file, "CA"), _choose_file(cert_file, "CERT"), _choose_file(key_file, "KEY"))
     if files.key_file and not files.cert_file:
         raise ValueError(f"the key {files.key_file} has no certificate: name its certificate's file, too")
     return files
 
 
-def _chosen(file: str | None, kind: str) -> str:
+def _choose_file(file: str | None, kind: str) -> str:
     return os.environ.get(f"DKRON_API_{kind}_FILE", "") if file is None else file

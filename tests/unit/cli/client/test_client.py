@@ -78,7 +78,7 @@ def test_a_proxys_page_is_not_shown_as_the_error(server: FakeServer, client: Cli
 def test_rejects_a_server_that_does_not_answer_in_json(server: FakeServer, client: Client) -> None:
     server.on("GET", "/v1/members", Answer(b"hello"))
 
-    with pytest.raises(Unreachable, match="is it the address of a dkron server"):
+    with pytest.raises(Unreachable, match="JSON"):
         client.members()
 
 
@@ -122,7 +122,7 @@ def test_a_broken_answer_is_an_error(server: FakeServer, client: Client) -> None
 
     chunks = client.output("a", "1-1-n1")
     assert next(chunks).data == b"half"
-    with pytest.raises(Unreachable, match="closed the connection 4 bytes before"):
+    with pytest.raises(Unreachable, match=r"closed.* 4 bytes"):
         next(chunks)
 
 
@@ -185,7 +185,7 @@ def test_following_without_an_end_is_an_error(server: FakeServer, client: Client
 
 def test_waits_until_the_run_has_ended(server: FakeServer, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """The server restarts in between."""
-    monkeypatch.setattr(transport, "_RETRY", 0.0)
+    monkeypatch.setattr(transport, "_RETRY_SECONDS", 0.0)
     ended = make_run("a", 5, make_execution("a", 5))
     waits, runs = (make_run("a", 5, state=state) for state in ("waiting", "running"))
     looks = [waits, problem(503, "the node is stopping"), Answer(b"{", cut=9), runs, ended, ended]
@@ -197,7 +197,7 @@ def test_waits_until_the_run_has_ended(server: FakeServer, client: Client, monke
 
 def test_waiting_has_a_time_limit(server: FakeServer, client: Client) -> None:
     server.on("GET", "/v1/jobs/a/runs/5", make_run("a", 5, state="running"))
-    with pytest.raises(TimeoutError, match=r"run 5 of job a has not ended within 0\.15 s"):
+    with pytest.raises(TimeoutError, match=r"run 5 .*job a .* 0\.15 s"):
         client.wait("a", "5", timeout=0.15)
     assert len(server.requests) == 3
 

@@ -98,7 +98,7 @@ def test_a_connection_is_kept_only_if_the_server_keeps_it(head: bytes, kept: boo
 
 def test_a_header_has_no_line_break() -> None:
     connection = Connection("127.0.0.1", 1, 10, tls=None)
-    with pytest.raises(ValueError, match="the header If-Match contains a line break"):
+    with pytest.raises(ValueError, match=r"If-Match.*line break"):
         connection.request("PUT", "/", {"If-Match": '"7"\r\nX-Other: 1'})
 
 
