@@ -1,3 +1,3 @@
-"""The `dkron` command: runs the agent, and is a client of the HTTP API."""
+"""The `dkron` command line. `dkron agent` runs a node, and most other commands call the HTTP API of a server."""
 
 from __future__ import annotations

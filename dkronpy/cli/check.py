@@ -1,27 +1,24 @@
-"""`dkron check` and the program `check_dkron`: report a job's last result and its age, or the state of the cluster, as
-a Nagios plugin."""
+"""Implements `dkron check` and the program `check_dkron`, a Nagios plugin that reports on one job or on the cluster.
+
+A job can itself run a Nagios plugin (`exit_codes: nagios`). Its field `check` then holds that plugin's last status."""
 
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dkronpy.cli.base.context import CommandError, Context
 from dkronpy.cli.base.output import OutputError, plain
-from dkronpy.cli.base.parser import add_command, global_options, make_parser
+from dkronpy.cli.base.parser import Subcommands, add_command, argument_type, global_options, make_parser
 from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
 from dkronpy.core.options.checks import CheckStatus, worst
 from dkronpy.core.values.units import SECOND, parse_duration, show_span
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from dkronpy.cli.base.parser import Subcommands
-
-_ABOUT: Final = "check a job's last result and its age, or the cluster, as a Nagios plugin"
-_MORE: Final = """\
+_HELP_SUMMARY: Final = "check a job's last result and its age, or the cluster, as a Nagios plugin"
+_HELP_DETAILS: Final = """\
 Exit codes are those of Nagios plugins:
   0 ok        the newest run succeeded
   1 warning   it failed on some of its nodes, or a run is late or takes too long
@@ -35,39 +32,39 @@ Without JOB, check the cluster:
   1 warning   it has alarms, or jobs that have failed and not worked since
   2 critical  no server leads, or the server is unhealthy
   3 unknown   the server does not answer"""
-_BY_STATUS: Final = {
+_CHECK_STATUS_BY_JOB_STATUS: Final = {
     "success": CheckStatus.OK,
     "failed": CheckStatus.CRITICAL,
     "partially_failed": CheckStatus.WARNING,
 }
-_BY_PROBLEM: Final = {
+_VERDICT_BY_OUTAGE_PROBLEM: Final = {
     "failed": (CheckStatus.CRITICAL, "a run has failed"),
     "missed": (CheckStatus.CRITICAL, "a fire did not run"),
     "late": (CheckStatus.WARNING, "a run is late"),
     "long": (CheckStatus.WARNING, "a run takes too long"),
     "unusual": (CheckStatus.OK, "a run looks unusual"),
 }
-_ENDED: Final = "success,failed,timed_out,killed,lost"
-_CLUSTER: Final = "cluster"
-_TEXT: Final = 3000
-"""The most bytes of the newest run's output that the check prints."""
+_ENDED_STATES: Final = "success,failed,timed_out,killed,lost"
+_CLUSTER_LABEL: Final = "cluster"
+_MAX_OUTPUT_BYTES: Final = 3000
 
 
 def add_commands(commands: Subcommands) -> None:
-    example = "dkron check backup --warning 26h --critical 50h"
-    _add_options(add_command(commands, "check", check, _ABOUT, more=_MORE, examples=[example, "dkron check"]))
+    examples = ["dkron check backup --warning 26h --critical 50h", "dkron check"]
+    _add_options(add_command(commands, "check", check, _HELP_SUMMARY, more=_HELP_DETAILS, examples=examples))
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run `check_dkron`. Returns a plugin's exit code: for invalid options 3 (unknown), not argparse's 2 (critical)."""
+    """Run `check_dkron`, and return its Nagios exit code."""
     prepare_streams()
-    parser = make_parser("check_dkron", _ABOUT, _MORE, parents=[global_options()])
+    parser = make_parser("check_dkron", _HELP_SUMMARY, _HELP_DETAILS, parents=[global_options()])
     _add_options(parser)
     try:
         arguments = parser.parse_args(argv)
         with Context.of(arguments) as context:
             return check(context, arguments)
     except SystemExit as end:
+        # argparse exits with 2 for invalid options, which Nagios would read as critical.
         return CheckStatus.UNKNOWN.code if end.code else 0
     except OutputError:
         discard_output()
@@ -78,22 +75,19 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("job", metavar="JOB", nargs="?")
     for option, name, about in (("-w", "--warning", "warning"), ("-c", "--critical", "critical")):
         help = f"{about} if the result is older than this, such as 26h"
-        parser.add_argument(option, name, metavar="AGE", type=_age, help=help)
+        parser.add_argument(option, name, metavar="AGE", type=_parse_age_seconds, help=help)
 
 
-def _age(text: str) -> float:
-    """Parse a duration argument into seconds."""
-    try:
-        return parse_duration(text) / SECOND
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from error
+@argument_type
+def _parse_age_seconds(text: str) -> float:
+    return parse_duration(text) / SECOND
 
 
 def check(context: Context, arguments: argparse.Namespace) -> int:
     if arguments.job is not None:
         return _check_job(context, arguments)
     if (arguments.warning, arguments.critical) != (None, None):
-        return _report(context, CheckStatus.UNKNOWN, _CLUSTER, "--warning and --critical need a JOB")
+        return _report(context, CheckStatus.UNKNOWN, _CLUSTER_LABEL, "--warning and --critical need a JOB")
     return _check_cluster(context)
 
 
@@ -101,7 +95,7 @@ def _check_cluster(context: Context) -> int:
     try:
         overview = context.client.overview()
     except (ClientError, CommandError) as error:
-        return _report(context, CheckStatus.UNKNOWN, _CLUSTER, plain(str(error)))
+        return _report(context, CheckStatus.UNKNOWN, _CLUSTER_LABEL, plain(str(error)))
     leader, issues = overview["leader"], overview["issues"]
     alarms: list[dict[str, str]] = overview.get("alarms", [])
     broken: int = overview["jobs"].get("in_outage", 0)
@@ -114,71 +108,79 @@ def _check_cluster(context: Context) -> int:
     if issues or not leader:
         status = CheckStatus.CRITICAL
     data = f"alarms={len(alarms)};;;0 jobs_in_outage={broken};;;0"
-    return _report(context, status, _CLUSTER, "; ".join(remarks), data, "\n".join(alarm["text"] for alarm in alarms))
+    alarm_texts = "\n".join(alarm["text"] for alarm in alarms)
+    return _report(context, status, _CLUSTER_LABEL, "; ".join(remarks), data, alarm_texts)
 
 
 def _check_job(context: Context, arguments: argparse.Namespace) -> int:
     try:
         job = context.client.job(arguments.job)
-        query = {"status": _ENDED, "output_size_limit": str(_TEXT)}
+        query = {"status": _ENDED_STATES, "output_size_limit": str(_MAX_OUTPUT_BYTES)}
+        # Attempt 0 is a record of a run that never started, such as a skipped one.
         newest = next(
             (run for run in context.client.executions(arguments.job, query, limit=50) if run["attempt"]), None
         )
         alarms: list[str] = context.client.health()[1].get("alarms", [])
     except (ClientError, CommandError) as error:
         return _report(context, CheckStatus.UNKNOWN, arguments.job, plain(str(error)))
-    cluster = f"; alarms of the cluster: {plain(', '.join(alarms))}" if alarms else ""
+    alarm_remark = f"; alarms of the cluster: {plain(', '.join(alarms))}" if alarms else ""
+    # A shadow job only records when it would have run, so it has no result.
     if job.get("shadow"):
-        return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{cluster}")
+        return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{alarm_remark}")
     if newest is None:
-        missed = job.get("missed_count", 0)
-        trouble, why = (CheckStatus.CRITICAL, f": {missed} runs missed") if missed else _trouble(job)
-        status, message = trouble if why else CheckStatus.UNKNOWN, f"has not run{why}{cluster}"
-        return _report(context, status, job["name"], message)
-    return _report_run(context, job, newest, arguments, cluster)
+        status, remark = _find_ongoing_problem(job)
+        if missed := job.get("missed_count"):
+            status = CheckStatus.CRITICAL
+            remark = f": {missed} runs missed"
+        elif not remark:
+            status = CheckStatus.UNKNOWN
+        return _report(context, status, job["name"], f"has not run{remark}{alarm_remark}")
+    return _report_run(context, job, newest, arguments, alarm_remark)
 
 
-def _trouble(job: Job) -> tuple[CheckStatus, str]:
-    """Return what is wrong with the job whatever its newest run says, and a remark that follows other words."""
+def _find_ongoing_problem(job: Job) -> tuple[CheckStatus, str]:
+    """Return the status that a broken parent job or an ongoing outage implies, and a remark to append to the
+    message."""
     if blockers := job.get("blocked_by"):
         return CheckStatus.CRITICAL, f", blocked by {plain(', '.join(blockers))}"
     if outage := job.get("outage"):
-        status, words = _BY_PROBLEM.get(outage["problem"], (CheckStatus.WARNING, "it is broken"))
-        return status, f", {words}"
+        status, description = _VERDICT_BY_OUTAGE_PROBLEM.get(outage["problem"], (CheckStatus.WARNING, "it is broken"))
+        return status, f", {description}"
     return CheckStatus.OK, ""
 
 
-def _report_run(context: Context, job: Job, newest: Execution, arguments: argparse.Namespace, cluster: str) -> int:
+def _report_run(context: Context, job: Job, newest: Execution, arguments: argparse.Namespace, alarm_remark: str) -> int:
     now = context.now
     finished = datetime.fromisoformat(newest["finished_at"]) if newest["finished_at"] else now
     age = max((now - finished).total_seconds(), 0.0)
-    found = CheckStatus(job["check"]) if job.get("check") else _BY_STATUS.get(job["status"], CheckStatus.UNKNOWN)
+    result = CheckStatus(job.get("check") or _CHECK_STATUS_BY_JOB_STATUS.get(job["status"], CheckStatus.UNKNOWN))
     missed = job.get("last_missed")
     overdue = missed is not None and datetime.fromisoformat(missed) > finished
-    if overdue and job.get("check"):  # the job keeps the result of its last run
-        found = worst((found, CheckStatus.UNKNOWN))
-    since = ", a run was missed since" if overdue else ""
-    trouble, why = _trouble(job)
-    if why and (found is CheckStatus.OK or job.get("blocked_by")):  # otherwise the result says more than the outage
-        outdated = job.get("check") and trouble is CheckStatus.CRITICAL
-        found, since = worst((found, CheckStatus.UNKNOWN if outdated else trouble)), why
-    ages = [
+    if overdue and job.get("check"):  # the stored status dates from before the missed run
+        result = worst((result, CheckStatus.UNKNOWN))
+    remark = ", a run was missed since" if overdue else ""
+    problem_status, problem_remark = _find_ongoing_problem(job)
+    # A failed run already explains the outage, so it is only mentioned after a success or if a parent blocks the job.
+    if problem_remark and (result is CheckStatus.OK or job.get("blocked_by")):
+        outdated = job.get("check") and problem_status is CheckStatus.CRITICAL
+        result, remark = worst((result, CheckStatus.UNKNOWN if outdated else problem_status)), problem_remark
+    age_statuses = [
         status
         for status, limit in ((CheckStatus.WARNING, arguments.warning), (CheckStatus.CRITICAL, arguments.critical))
         if limit is not None and age > limit
     ]
-    late = ", too long ago" if ages else ""
-    off = ", job is disabled" if job["disabled"] else ""
+    late = ", too long ago" if age_statuses else ""
+    disabled = ", job is disabled" if job["disabled"] else ""
     first, _, rest = newest["output"].replace("\r", "").partition("\n")
-    text, _, figures = first.partition("|")
-    shown = f": {plain(text.strip())}" if job.get("check") and text.strip() else ""
-    message = f"{newest['state']} {show_span(age)} ago{late}{since}{off}{shown}{cluster}"
-    data = _performance_data(newest, age, arguments, figures)
-    return _report(context, worst((found, *ages)), job["name"], message, data, rest)
+    text, _, plugin_data = first.partition("|")
+    plugin_text = f": {plain(text.strip())}" if job.get("check") and text.strip() else ""
+    message = f"{newest['state']} {show_span(age)} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
+    data = _format_performance_data(newest, age, arguments, plugin_data)
+    return _report(context, worst((result, *age_statuses)), job["name"], message, data, rest)
 
 
-def _performance_data(newest: Execution, age: float, arguments: argparse.Namespace, own: str) -> str:
-    """Return the performance data of the run, followed by what the check itself printed."""
+def _format_performance_data(newest: Execution, age: float, arguments: argparse.Namespace, plugin_data: str) -> str:
+    """Return the run's metrics as Nagios performance data, followed by the data that the job's own plugin printed."""
     limits = ";".join("" if limit is None else f"{limit:g}" for limit in (arguments.warning, arguments.critical))
     data = [f"age={age:.0f}s;{limits};0"]
     started, finished = newest["started_at"], newest["finished_at"]
@@ -187,13 +189,14 @@ def _performance_data(newest: Execution, age: float, arguments: argparse.Namespa
         data.append(f"duration={took.total_seconds():.3f}s;;;0")
     if newest["exit_code"] is not None:
         data.append(f"exit_code={newest['exit_code']}")
-    return " ".join([*data, *([plain(own.strip())] if newest.get("check") and own.strip() else [])])
+    return " ".join([*data, *([plain(plugin_data.strip())] if newest.get("check") and plugin_data.strip() else [])])
 
 
-def _report(context: Context, status: CheckStatus, job: str, message: str, data: str = "", more: str = "") -> int:
+def _report(context: Context, status: CheckStatus, job: str, message: str, data: str = "", details: str = "") -> int:
     suffix = f" | {data}" if data else ""
+    # Nagios reads everything after the first | as performance data.
     context.output.line(f"{status.upper()} - {plain(job)}: {message.replace('|', '/')}{suffix}")
-    for line in more.splitlines():
+    for line in details.splitlines():
         context.output.line(plain(line))
     context.output.flush()
     return status.code

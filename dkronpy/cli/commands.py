@@ -1,21 +1,17 @@
-"""Which module has which command, and the parser of the command line.
+"""Maps each `dkron` command to the module that implements it, and builds the parser of the command line.
 
-A command line is parsed with only the module of its command. Help, completion and mistakes need all of them."""
+To start quickly, `dkron` imports only the module of the given command. Help, completion and typos need all modules."""
 
 from __future__ import annotations
 
+import argparse
+from collections.abc import Sequence
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from dkronpy.cli.base.parser import EXITS, add_command, add_subcommands, global_options, make_parser
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import EXITS, Parser, add_command, add_subcommands, global_options, make_parser
 from dkronpy.cli.tools import version_text
-
-if TYPE_CHECKING:
-    import argparse
-    from collections.abc import Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Parser
 
 SECTIONS: Final = {
     "jobs": {
@@ -80,9 +76,9 @@ SECTIONS: Final = {
         "help": "",
     },
 }
-"""The modules of all commands, as `dkron --help` groups them."""
+"""The module of each command, below `dkronpy.cli`, grouped as in `dkron --help`. Each defines `add_commands`."""
 _MODULES: Final = {name: module for section in SECTIONS.values() for name, module in section.items()}
-_IN_JOB: Final = (
+_JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
     "jobs.edit",
     "runs.triggers",
@@ -94,41 +90,40 @@ _IN_JOB: Final = (
     "jobs.shadows",
     "alerts.silences",
 )
-"""The modules of the commands of `dkron job` that are not in `jobs.commands`."""
+"""The modules that add further subcommands to `dkron job`. Each defines `add_commands_to`."""
 
 
 def build_parser(name: str = "", subcommand: str = "", *_: str) -> Parser:
-    """Return the parser of a command and of those in the same module, or of all commands if none has this name."""
+    """Build a parser for the command `name`. If there is no such command, build the parser for all commands."""
     parser = make_parser("dkron", "a cluster-wide cron that never loses a run", parents=[global_options()])
     parser.epilog = f"If the server requires a token, set DKRON_API_TOKEN.\n\n{EXITS}"
     parser.sections = SECTIONS
     parser.add_argument("-v", "--version", action="version", version=version_text(), help="print the version and exit")
     commands = add_subcommands(parser)
     module = _MODULES.get(name)
-    for wanted in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
-        import_module(f"dkronpy.cli.{wanted}").add_commands(commands)
+    for module_name in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
+        import_module(f"dkronpy.cli.{module_name}").add_commands(commands)
     job = commands.choices["job"].commands if "job" in commands.choices else None
     if job and subcommand not in job.choices:
-        for wanted in _IN_JOB:
-            import_module(f"dkronpy.cli.{wanted}").add_commands_to(job)
+        for module_name in _JOB_SUBCOMMAND_MODULES:
+            import_module(f"dkronpy.cli.{module_name}").add_commands_to(job)
     command = add_command(commands, "help", show_help, "show the help of a command", examples=["dkron help job run"])
     command.add_argument("words", metavar="COMMAND", nargs="*")
     return parser
 
 
 def words(argv: Sequence[str]) -> list[str]:
-    """Return the arguments that are neither options nor the values of global ones."""
-    valued = global_options()._option_string_actions  # all of them take a value
+    """Return the arguments that remain without options and the values of global options. The first names the
+    command."""
+    global_flags = global_options()._option_string_actions  # all of them take a value
     return [
         word
         for before, word in zip(("", *argv), argv, strict=False)
-        if before not in valued and not word.startswith("-")
+        if before not in global_flags and not word.startswith("-")
     ]
 
 
-def show_help(context: Context, arguments: argparse.Namespace) -> int:
-    parsed = build_parser().parse_args(
-        [*arguments.words, "--help"]
-    )  # exits here, unless the command parses its options
-    code: int = parsed.run(context, parsed)
-    return code
+def show_help(context: Context, arguments: argparse.Namespace) -> int | None:
+    # argparse prints the help and exits here, except for commands that parse their own options, such as `agent`.
+    parsed = build_parser().parse_args([*arguments.words, "--help"])
+    return parsed.run(context, parsed)

@@ -4,16 +4,11 @@ When the tab key is pressed, the script fetches names and ids from the server wi
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from argparse import Namespace
+from typing import Final
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.parser import add_command
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 SHELLS: Final = ("bash", "zsh", "fish")
 
@@ -33,10 +28,9 @@ def add_commands(commands: Subcommands) -> None:
     completion.add_argument("shell", choices=SHELLS)
 
 
-def print_completion(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.cli import completion_scripts
+def print_completion(context: Context, arguments: Namespace) -> None:
     from dkronpy.cli.commands import build_parser
-    from dkronpy.cli.completion_scripts import grammar
+    from dkronpy.cli.completion_scripts import bash, fish, grammar, zsh
 
-    context.output.write(getattr(completion_scripts, arguments.shell)(list(grammar(build_parser()))))
-    return Exit.OK
+    render = {"bash": bash, "zsh": zsh, "fish": fish}[arguments.shell]
+    context.output.write(render(list(grammar(build_parser()))))

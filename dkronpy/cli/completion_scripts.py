@@ -1,21 +1,20 @@
-"""The scripts that complete command lines in shells."""
+"""Generates the bash, zsh and fish scripts that `dkron completion` prints, from the argparse parsers of all
+commands."""
 
 from __future__ import annotations
 
 import argparse
-from typing import TYPE_CHECKING, Final, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
-    from dkronpy.cli.base.parser import Parser
+from dkronpy.cli.base.parser import Parser
 
 # ---- What shells need to know about the command line: all commands, their options and their values.
 
 
 class Listed(NamedTuple):
-    """Values that a command of `dkron` lists in one of its columns. `of_job`: only those of the job that the first
-    argument names."""
+    """Values that the shell gets by running `dkron COMMAND` and cutting out one column, counted from 1. With
+    `needs_job`, the shell appends the job name that the user has already typed."""
 
     command: str
     column: int = 1
@@ -23,9 +22,9 @@ class Listed(NamedTuple):
 
 
 Values = tuple[str, ...] | Listed | None
-"""What an option or an argument can be: choices, files (`FILES`), what a command lists, or None for anything."""
+"""The values that an option or argument accepts: fixed choices, `FILE_NAMES`, a listing, or None for any text."""
 FILES: Final = ("<file>",)
-_NAMES: Final = {
+_VALUES_BY_METAVAR: Final = {
     "JOB": Listed("job list"),
     "NODE": Listed("node list"),
     "GROUP": Listed("group list"),
@@ -34,8 +33,7 @@ _NAMES: Final = {
     "EXECUTOR": Listed("executor list"),
     **dict.fromkeys(("FILE", "FILE.timer", "URL|FILE", "DIR"), FILES),
 }
-"""The possible values by an argument's placeholder."""
-_IDS: Final = {
+_ID_VALUES_BY_COMMAND: Final = {
     "execution": Listed("execution list --limit 50 --job", 2, of_job=True),
     "trigger": Listed("trigger list --job", 2, of_job=True),
     "link": Listed("link list --job", 2, of_job=True),
@@ -47,15 +45,14 @@ _IDS: Final = {
 
 class Option(NamedTuple):
     names: tuple[str, ...]
-    about: str
+    summary: str
     takes: bool
-    """Whether it takes a value."""
     values: Values
 
 
 class Node(NamedTuple):
-    """A command: its words after `dkron`, its subcommands with their help, its options, and the values of each
-    argument. `repeats`: there can be more arguments like the last one."""
+    """The syntax of one command. `path` has its words after `dkron`, `commands` the name and summary of each
+    subcommand, and `arguments` the values that each positional argument accepts."""
 
     path: tuple[str, ...]
     commands: tuple[tuple[str, str], ...]
@@ -65,46 +62,50 @@ class Node(NamedTuple):
 
 
 def grammar(parser: Parser, path: tuple[str, ...] = ()) -> Iterator[Node]:
-    """Yield every command with its options, from the top down."""
+    """Yield the syntax of this parser's command, and then that of all its subcommands, recursively."""
     actions = (parser.described() if parser.described else parser)._actions  # argparse has no public way to read them
-    below = parser.commands.choices if parser.commands else {}
-    about = {choice.dest: choice.help or "" for choice in parser.commands._get_subactions()} if parser.commands else {}
+    subparsers = parser.commands.choices if parser.commands else {}
+    choices = parser.commands._get_subactions() if parser.commands else []
+    summary = {choice.dest: choice.help or "" for choice in choices}
     arguments = [action for action in actions if not action.option_strings and action.nargs != argparse.PARSER]
     yield Node(
         path,
-        tuple((name, about.get(name) or about[_words(command)[-1]]) for name, command in below.items()),
+        # An alias has no summary of its own, so it gets the summary of the command that it stands for.
+        tuple((name, summary.get(name) or summary[_split_prog(command)[-1]]) for name, command in subparsers.items()),
         tuple(
-            Option(tuple(action.option_strings), _help(action), action.nargs != 0, _values(parser, action))
+            Option(tuple(action.option_strings), _get_help(action), action.nargs != 0, _get_values(parser, action))
             for action in actions
             if action.option_strings
         ),
-        tuple(_values(parser, action) for action in arguments),
+        tuple(_get_values(parser, action) for action in arguments),
         any(action.nargs in ("*", "+") for action in arguments),
     )
-    for name, command in below.items():
+    for name, command in subparsers.items():
         yield from grammar(command, (*path, name))
 
 
-def _words(parser: Parser) -> list[str]:
-    """Return the words of a command after `dkron`, also if it is called by an alias."""
+def _split_prog(parser: Parser) -> list[str]:
+    """Return the words of a command after `dkron`. For an alias, return those of the real command."""
     return parser.prog.split()[1:]
 
 
-def _help(action: argparse.Action) -> str:
+def _get_help(action: argparse.Action) -> str:
     return "" if action.help in (None, argparse.SUPPRESS) else action.help.replace("%%", "%")
 
 
-def _values(parser: Parser, action: argparse.Action) -> Values:
+def _get_values(parser: Parser, action: argparse.Action) -> Values:
     if action.choices is not None:
         return tuple(map(str, action.choices))
     name = action.metavar if isinstance(action.metavar, str) else ""
-    return _IDS.get(_words(parser)[0]) if name in ("ID", "RUN") else _NAMES.get(name)
+    if name in ("ID", "RUN"):
+        return _ID_VALUES_BY_COMMAND.get(_split_prog(parser)[0])
+    return _VALUES_BY_METAVAR.get(name)
 
 
-# ---- The completion scripts, each a function with the shell's name.
+# ---- The completion script of each shell.
 
 
-def bash(nodes: Sequence[Node]) -> str:
+def bash(commands: Sequence[Node]) -> str:
     lines = [
         "# bash completion of dkron",
         "_dkron_column() {  # COLUMN COMMAND...",
@@ -117,51 +118,52 @@ def bash(nodes: Sequence[Node]) -> str:
         "    for ((i = 1; i < COMP_CWORD; i++)); do",
         '        word="${COMP_WORDS[i]}"',
         '        if [[ -n $skip ]]; then skip=""; continue; fi',
-        "        if [[ $word == -- ]]; then",  # a command to record follows
+        "        if [[ $word == -- ]]; then",  # the command that `dkron record` runs follows
         '            COMPREPLY=($(compgen $([[ $prev == -- ]] && echo -c) -f -- "$cur")); return',
         "        fi",
         '        case "$word" in',
-        f"            {'|'.join(_taking(nodes))}) skip=1 ;;",
+        f"            {'|'.join(_list_options_with_values(commands))}) skip=1 ;;",
         "            -*) ;;",
         '            *) case " $_dkron_paths " in *" $at/$word "*) at="$at/$word" ;; *) given+=("$word") ;; esac ;;',
         "        esac",
         "    done",
         '    case "$at $prev" in',
     ]
-    for node in nodes:
-        for option in node.options:
+    for syntax in commands:
+        for option in syntax.options:
             if option.takes:
-                where = "|".join(f'"{_path(node)} {name}"' for name in option.names)
-                lines.append(f"        {where}) {_bash_words(option.values)}; return ;;")
+                where = "|".join(f'"{_format_path(syntax)} {name}"' for name in option.names)
+                lines.append(f"        {where}) {_render_bash_values(option.values)}; return ;;")
     lines += ["    esac", '    if [[ $cur == -* ]]; then case "$at" in']
-    for node in nodes:
-        options = tuple(name for option in node.options for name in option.names)
-        lines.append(f'        "{_path(node)}") {_bash_words(options)} ;;')
+    for syntax in commands:
+        options = tuple(name for option in syntax.options for name in option.names)
+        lines.append(f'        "{_format_path(syntax)}") {_render_bash_values(options)} ;;')
     lines += ["    esac; return; fi", '    case "$at ${#given[@]}" in']
-    for node in nodes:
-        if node.commands:
-            lines.append(f'        "{_path(node)} 0") {_bash_words(tuple(name for name, _ in node.commands))} ;;')
-        for number, values in enumerate(node.arguments):
-            last = node.repeats and number == len(node.arguments) - 1
-            lines.append(f'        "{_path(node)} "{"*" if last else number}) {_bash_words(values)} ;;')
-    paths = " ".join(_path(node) for node in nodes if node.path)
+    for syntax in commands:
+        path = _format_path(syntax)
+        if syntax.commands:
+            lines.append(f'        "{path} 0") {_render_bash_values(tuple(name for name, _ in syntax.commands))} ;;')
+        for number, values in enumerate(syntax.arguments):
+            last = syntax.repeats and number == len(syntax.arguments) - 1
+            lines.append(f'        "{path} "{"*" if last else number}) {_render_bash_values(values)} ;;')
+    paths = " ".join(_format_path(syntax) for syntax in commands if syntax.path)
     lines += ["    esac", "}", f'_dkron_paths="{paths}"', "complete -F _dkron dkron"]
     return "\n".join(lines) + "\n"
 
 
-def zsh(nodes: Sequence[Node]) -> str:
+def zsh(commands: Sequence[Node]) -> str:
     """Return the bash script with a prelude: zsh can load bash completions."""
-    return "autoload -Uz +X bashcompinit && bashcompinit\n" + bash(nodes)
+    return "autoload -Uz +X bashcompinit && bashcompinit\n" + bash(commands)
 
 
-def fish(nodes: Sequence[Node]) -> str:
+def fish(commands: Sequence[Node]) -> str:
     lines = [
         "# fish completion of dkron",
         "function __dkron_column  # COLUMN COMMAND...",
         "    dkron $argv[2..] --format tabular 2>/dev/null | tail -n +2 | cut -f $argv[1]",
         "end",
         "function __dkron_words",
-        f"    set -l takes {' '.join(_taking(nodes))}",
+        f"    set -l takes {' '.join(_list_options_with_values(commands))}",
         "    set -l skip",
         "    for word in (commandline -opc)[2..-1]",
         '        if test -n "$skip"',
@@ -184,36 +186,35 @@ def fish(nodes: Sequence[Node]) -> str:
         "complete -c dkron -f",
         "complete -c dkron -n 'contains -- -- (commandline -opc)' -F  # a command to record",
     ]
-    for node in nodes:
-        path = " ".join(node.path)
-        within = f" -n {_quoted(f'__dkron_in {path}')}" if path else ""
-        for name, about in node.commands:
-            at = _quoted(f"__dkron_at 0 {path}".rstrip())
-            lines.append(f"complete -c dkron -n {at} -a {_quoted(name)} -d {_quoted(about)}")
-        for number, values in enumerate(node.arguments):
-            last = node.repeats and number == len(node.arguments) - 1
-            at = within if last else f" -n {_quoted(f'__dkron_at {number} {path}')}"
+    for syntax in commands:
+        path = " ".join(syntax.path)
+        in_command = f" -n {_quote_for_fish(f'__dkron_in {path}')}" if path else ""
+        for name, summary in syntax.commands:
+            condition = _quote_for_fish(f"__dkron_at 0 {path}".rstrip())
+            lines.append(f"complete -c dkron -n {condition} -a {_quote_for_fish(name)} -d {_quote_for_fish(summary)}")
+        for number, values in enumerate(syntax.arguments):
+            last = syntax.repeats and number == len(syntax.arguments) - 1
+            condition = in_command if last else f" -n {_quote_for_fish(f'__dkron_at {number} {path}')}"
             if values is not None:
-                lines.append(f"complete -c dkron{at} {_fish_words(values, len(node.path))}")
-        for option in node.options:
+                lines.append(f"complete -c dkron{condition} {_render_fish_values(values, len(syntax.path))}")
+        for option in syntax.options:
             names = " ".join(f"-l {name[2:]}" if name.startswith("--") else f"-s {name[1:]}" for name in option.names)
-            words = _fish_words(option.values, len(node.path))
+            words = _render_fish_values(option.values, len(syntax.path))
             values = f" {'-r' if option.values == FILES else '-x'} {words}".rstrip() if option.takes else ""
-            lines.append(f"complete -c dkron{within} {names}{values} -d {_quoted(option.about)}")
+            lines.append(f"complete -c dkron{in_command} {names}{values} -d {_quote_for_fish(option.summary)}")
     return "\n".join(lines) + "\n"
 
 
-def _path(node: Node) -> str:
-    return "".join(f"/{name}" for name in node.path)
+def _format_path(syntax: Node) -> str:
+    return "".join(f"/{name}" for name in syntax.path)
 
 
-def _taking(nodes: Iterable[Node]) -> list[str]:
-    """Return the options that take a value."""
-    return sorted({name for node in nodes for option in node.options if option.takes for name in option.names})
+def _list_options_with_values(commands: Iterable[Node]) -> list[str]:
+    return sorted({name for syntax in commands for option in syntax.options if option.takes for name in option.names})
 
 
-def _bash_words(values: Values) -> str:
-    """Return the code that sets the possible words."""
+def _render_bash_values(values: Values) -> str:
+    """Return the bash statement that offers these values as completions."""
     if values is None:
         return "COMPREPLY=()"
     if values == FILES:
@@ -224,18 +225,17 @@ def _bash_words(values: Values) -> str:
     return f'COMPREPLY=($(compgen -W "{" ".join(values)}" -- "$cur"))'
 
 
-def _fish_words(values: Values, depth: int) -> str:
-    """Return the arguments of `complete` for the possible words. The command that they belong to has `depth` words."""
+def _render_fish_values(values: Values, depth: int) -> str:
+    """Return the arguments of fish's `complete` that offer these values, for a command of `depth` words."""
     if values is None:
         return ""
     if values == FILES:
         return "-F"
     if isinstance(values, Listed):
         job = f" (__dkron_words)[{depth + 1}]" if values.of_job else ""
-        return f"-a {_quoted(f'(__dkron_column {values.column} {values.command}{job})')}"
-    return f"-a {_quoted(' '.join(values))}"
+        return f"-a {_quote_for_fish(f'(__dkron_column {values.column} {values.command}{job})')}"
+    return f"-a {_quote_for_fish(' '.join(values))}"
 
 
-def _quoted(text: str) -> str:
-    """Quote a text for fish."""
+def _quote_for_fish(text: str) -> str:
     return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"

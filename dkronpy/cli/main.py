@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
 
 from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import OutputError, plain
@@ -11,47 +11,44 @@ from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run one command. Returns its exit code (see `Exit`)."""
+    """Run one command, and return its exit code (see `ExitCode`)."""
     prepare_streams()
     try:
-        given = sys.argv[1:] if argv is None else argv
-        arguments = build_parser(*words(given)).parse_args(given)
+        command_line = sys.argv[1:] if argv is None else argv
+        arguments = build_parser(*words(command_line)).parse_args(command_line)
         with Context.of(arguments) as context:
             try:
-                code: int = arguments.run(context, arguments)
+                code: int = arguments.run(context, arguments) or Exit.OK
                 context.output.flush()
                 context.warn_if_stale()
             except (CommandError, ClientError) as error:
                 context.output.flush()
-                code = _report(error)
+                code = _report_error(error)
             except UnicodeEncodeError as error:
-                code = _print(_unfit(error), (), Exit.FAILED)
+                code = _print_error(_explain_encoding_error(error), (), Exit.FAILED)
             except ValueError as error:
                 from dkronpy.core.schedule import ScheduleError  # slow to load
 
                 if not isinstance(error, ScheduleError):
                     raise
                 context.output.flush()
-                code = _print(str(error), (), Exit.FAILED)
+                code = _print_error(str(error), (), Exit.FAILED)
     except KeyboardInterrupt:
         code = Exit.INTERRUPTED
     except OutputError as error:
         discard_output()
-        code = Exit.PIPE if isinstance(error.__cause__, BrokenPipeError) else _print(str(error), (), Exit.FAILED)
+        code = Exit.PIPE if isinstance(error.__cause__, BrokenPipeError) else _print_error(str(error), (), Exit.FAILED)
     return code
 
 
-def _report(error: CommandError | ClientError) -> Exit:
+def _report_error(error: CommandError | ClientError) -> Exit:
     """Print an error, with a line for each invalid field. Returns its exit code."""
-    added: list[str] = getattr(error, "__notes__", [])
+    hints: list[str] = getattr(error, "__notes__", [])
     match error:
         case CommandError():
-            return _print(str(error), error.notes, error.exit_code)
+            return _print_error(str(error), error.notes, error.exit_code)
         case Refused():
             message = str(error)
             notes = [
@@ -62,15 +59,15 @@ def _report(error: CommandError | ClientError) -> Exit:
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")
             code = Exit.NOT_FOUND if isinstance(error, NotFound) else Exit.FAILED
-            return _print(message, notes + added, Exit.UNREACHABLE if isinstance(error, Unavailable) else code)
+            return _print_error(message, notes + hints, Exit.UNREACHABLE if isinstance(error, Unavailable) else code)
         case Untrusted():
-            return _print(str(error), (), Exit.UNREACHABLE)
+            return _print_error(str(error), (), Exit.UNREACHABLE)
         case _:
             note = "Is the server running? Set its address with --api or DKRON_API_URL."
-            return _print(str(error), [note, *added], Exit.UNREACHABLE)
+            return _print_error(str(error), [note, *hints], Exit.UNREACHABLE)
 
 
-def _unfit(error: UnicodeEncodeError) -> str:
+def _explain_encoding_error(error: UnicodeEncodeError) -> str:
     """Explain an argument, a variable or a file name that doesn't fit the locale."""
     text = error.object[max(error.start - 20, 0) : error.end + 20]
     return (
@@ -79,6 +76,6 @@ def _unfit(error: UnicodeEncodeError) -> str:
     )
 
 
-def _print(message: str, notes: Sequence[str], code: Exit) -> Exit:
+def _print_error(message: str, notes: Sequence[str], code: Exit) -> Exit:
     sys.stderr.write(f"dkron: {plain(message)}\n" + "".join(f"  {plain(note)}\n" for note in notes))
     return code

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from argparse import Namespace
+from typing import Any
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.parser import add_command
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 _BANNER = """\
 dkronpy {version}, Python {python}, server {url}
@@ -32,23 +27,23 @@ def add_commands(commands: Subcommands) -> None:
     shell.add_argument("-c", dest="code", metavar="CODE", help="run this code and exit")
 
 
-def open_shell(context: Context, arguments: Namespace) -> Exit:
-    names = _names(context)
+def open_shell(context: Context, arguments: Namespace) -> None:
+    namespace = _build_namespace(context)
     if arguments.code is not None:
-        exec(compile(arguments.code, "<command line>", "exec"), names)  # like `python -c`
-        return Exit.OK
+        exec(compile(arguments.code, "<command line>", "exec"), namespace)  # like `python -c`
+        return
     import code
     import sys
 
     from dkronpy import __version__
 
-    _complete(names)
+    _enable_completion(namespace)
     python = ".".join(map(str, sys.version_info[:3]))
-    code.interact(_BANNER.format(version=__version__, python=python, url=context.client.url), local=names, exitmsg="")
-    return Exit.OK
+    banner = _BANNER.format(version=__version__, python=python, url=context.client.url)
+    code.interact(banner, local=namespace, exitmsg="")
 
 
-def _names(context: Context) -> dict[str, Any]:
+def _build_namespace(context: Context) -> dict[str, Any]:
     import dkronpy.client
     from dkronpy.client import Execution, Job
 
@@ -66,12 +61,12 @@ def _names(context: Context) -> dict[str, Any]:
     return {"client": client, "jobs": jobs, "executions": executions, **errors}
 
 
-def _complete(names: dict[str, Any]) -> None:
+def _enable_completion(namespace: dict[str, Any]) -> None:
     """Complete names with the tab key, if Python has readline."""
     try:
         import readline
         import rlcompleter
     except ImportError:
         return
-    readline.set_completer(rlcompleter.Completer(names).complete)
+    readline.set_completer(rlcompleter.Completer(namespace).complete)
     readline.parse_and_bind("tab: complete")

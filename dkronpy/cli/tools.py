@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from argparse import Namespace
 
 from dkronpy import __version__
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.parser import add_command
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 KEY_BYTES = 16
 PROTOCOL = 5
@@ -31,26 +25,19 @@ def add_commands(commands: Subcommands) -> None:
     add_command(commands, "version", version, "print the version and the supported gossip protocols")
 
 
-def keygen(context: Context, _arguments: Namespace) -> Exit:
-    """Print a random key in base64, whatever the format."""
+def keygen(context: Context, _arguments: Namespace) -> None:
+    """Print a random key in base64. The option --format has no effect."""
     import base64
     import secrets
 
     context.output.line(base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode())
-    return Exit.OK
 
 
-def version(context: Context, _arguments: Namespace) -> Exit:
-    """Print two lines as Dkron does, or an object."""
-    if context.output.form.structured:
-        context.output.data(
-            {"name": "dkronpy", "version": __version__, "protocol": PROTOCOL, "oldest_protocol": OLDEST_PROTOCOL}
-        )
-        return Exit.OK
-    context.output.line(version_text())
-    return Exit.OK
+def version(context: Context, _arguments: Namespace) -> None:
+    versions = {"name": "dkronpy", "version": __version__, "protocol": PROTOCOL, "oldest_protocol": OLDEST_PROTOCOL}
+    context.output.done(versions, version_text())
 
 
 def version_text() -> str:
-    """Return the version as Dkron prints it."""
+    """Return the version in the words of Dkron, the scheduler that dkronpy is compatible with."""
     return f"Dkron {__version__}\nAgent Protocol: {PROTOCOL} (Understands back to: {OLDEST_PROTOCOL})"

@@ -1,63 +1,73 @@
-"""`dkron channel …`: where notifications go."""
+"""Implements `dkron channel`. A channel is a destination for notifications, such as a mailbox or a Slack room.
+
+Each kind of channel declares its inputs, from which the options of `dkron channel set` are generated. The first input
+of a kind is the destination, such as `--slack URL`, and selects that kind."""
 
 from __future__ import annotations
 
 import re
 import sys
-from argparse import ArgumentTypeError, BooleanOptionalAction
+from argparse import ArgumentParser, ArgumentTypeError, BooleanOptionalAction, Namespace, _ActionsContainer
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import add_silencing
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_argument
 from dkronpy.cli.base.output import Column, Field, Format, Listing, pairs
-from dkronpy.cli.base.parser import add_command, add_escalation, add_group, add_pairs, count, pair
+from dkronpy.cli.base.parser import (
+    Subcommands,
+    add_command,
+    add_escalation,
+    add_group,
+    add_pairs,
+    add_repeatable,
+    count,
+    pair,
+)
 from dkronpy.cli.base.terminal import show_blackout, show_escalation, show_time
 from dkronpy.client import NotFound, Unavailable
 from dkronpy.features.alerts.model.channel_kinds import KINDS
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace, _ActionsContainer
-    from collections.abc import Callable, Iterator
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Channel
     from dkronpy.features.alerts.model.channel_kinds import ChannelInput
 
-_INPUTS: Final = {entered.path: (name, entered) for name, kind in KINDS.items() for entered in kind.inputs}
-"""What users enter for any kind, with the name of that kind, by field."""
-_COMMON: Final = ("description", "default", "cluster", "receives", "quiet", "limit")
-"""The other fields that options set. Each option stores its value under the name of its field."""
-_TYPES: Final[dict[str, tuple[str, dict[str, Any]]]] = {
+_INPUTS_BY_FIELD: Final = {input.path: (name, input) for name, kind in KINDS.items() for input in kind.inputs}
+"""The inputs of all kinds of channels, each with the name of its kind, by the dotted path of the field that it sets."""
+_COMMON_FIELDS: Final = ("description", "default", "cluster", "receives", "quiet", "limit")
+"""The fields that every kind of channel has. Each is set by the option of the same name."""
+_PARSING_BY_INPUT_TYPE: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "number": ("", {"type": count}),
     "items": ("repeatable", {"action": "append"}),
     "lines": ("may be @FILE", {}),
     "pairs": ("replaces all others; @FILE has one a line; repeatable", {"action": "append"}),
     "options": ("a secret one may be @FILE or -; repeatable", {"action": "append", "type": pair}),
 }
-"""What the help says about the options for a type of input, and how they are parsed."""
-_SHOWN: Final[dict[str, Callable[[Any], str]]] = {"items": ", ".join, "pairs": pairs, "options": pairs}
-_RECEIVES: Final = {"urgent": "urgent jobs and alarms", "all": "all jobs and the cluster"}
-_RULE: Final = {"job": "jobs", "tag": "tags", "metadata": "metadata", "group": "groups", "owner": "owner"}
-"""Options that make up a rule, and its fields."""
-_EMPTY: Final[dict[str, tuple[str, Any]]] = {
+"""For each type of input: a remark for the option's help, and further arguments for `add_argument`."""
+_INPUT_FORMATTERS: Final[dict[str, Callable[[Any], str]]] = {"items": ", ".join, "pairs": pairs, "options": pairs}
+_RECEIVES_LABELS: Final = {"urgent": "urgent jobs and alarms", "all": "all jobs and the cluster"}
+_RULE_FIELDS: Final = {"job": "jobs", "tag": "tags", "metadata": "metadata", "group": "groups", "owner": "owner"}
+"""Maps options to the fields of a rule, which selects the jobs that a channel is notified about."""
+_CLEARABLE_FIELDS: Final[dict[str, tuple[str, Any]]] = {
     "rules": ("rules", []),
     "receives": ("receives", None),
     "quiet": ("quiet", []),
     "escalate": ("escalate", None),
     **{
-        entered.path.rpartition(".")[2]: (entered.path, {} if entered.type == "pairs" else "")
+        input.path.rpartition(".")[2]: (input.path, {} if input.type == "pairs" else "")
         for kind in KINDS.values()
-        for entered in kind.inputs[1:]
-        if entered.secret
+        for input in kind.inputs[1:]
+        if input.secret
     },
 }
-"""The choices of --clear."""
-_NEVER_IMPLIED: Final = ("mail", "webhook", "apprise", "notifier")
-"""A first channel of these kinds needs --default. Scripts for earlier releases rely on that."""
-_QUIET: Final = re.compile(r"(?:([A-Za-z,-]+) +)?(\d\d?):(\d\d) *[-–] *(\d\d?):(\d\d)(?: +([A-Za-z][\w+/-]*))?")
-_MORE: Final = """\
+"""For each choice of --clear: the path of the field, and its empty value."""
+_EXPLICIT_DEFAULT_KINDS: Final = ("mail", "webhook", "apprise", "notifier")
+"""A cluster's first channel normally becomes a default channel. These kinds don't, because older scripts rely on
+that."""
+_QUIET_PATTERN: Final = re.compile(r"(?:([A-Za-z,-]+) +)?(\d\d?):(\d\d) *[-–] *(\d\d?):(\d\d)(?: +([A-Za-z][\w+/-]*))?")
+_MINUTES_PER_DAY: Final = 24 * 60
+_HELP_DETAILS: Final = """\
 A new channel needs one of the options under "where to". Options that are not
 given stay as they are. If the cluster's first channel is a service by name,
 such as --slack, it is a default channel, unless you say which jobs it is for.
@@ -80,7 +90,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_channel,
         "create or change a channel",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=[
             "dkron channel set ops --slack @slack.url --default",
             "dkron channel set pager --pagerduty @pagerduty.key --receives urgent",
@@ -90,7 +100,7 @@ def add_commands(commands: Subcommands) -> None:
         ],
     )
     change.usage = "%(prog)s CHANNEL [WHERE TO] [OPTIONS]"
-    _add_fields(change)
+    _add_set_options(change)
     delete = add_command(group, "delete", delete_channel, "delete a channel that no job or other channel names")
     test = add_command(group, "test", test_channel, "send a test message to a channel")
     for command in (show, change, delete, test):
@@ -98,16 +108,16 @@ def add_commands(commands: Subcommands) -> None:
     add_silencing(group, "channel")
 
 
-def _add_fields(change: ArgumentParser) -> None:
+def _add_set_options(change: ArgumentParser) -> None:
     targets = change.add_argument_group("where to").add_mutually_exclusive_group()
     for kind in KINDS.values():
         _add_input(targets, kind.inputs[0], kind.notice)
         group = change.add_argument_group(f"with {kind.inputs[0].flag}")
-        for entered in kind.inputs[1:]:
-            _add_input(group, entered)
+        for input in kind.inputs[1:]:
+            _add_input(group, input)
     jobs = change.add_argument_group("which jobs")
     jobs.add_argument(
-        "--receives", choices=[*_RECEIVES], help="these jobs and alarms, also if they have other channels"
+        "--receives", choices=[*_RECEIVES_LABELS], help="these jobs and alarms, also if they have other channels"
     )
     jobs.add_argument(
         "--default",
@@ -115,68 +125,69 @@ def _add_fields(change: ArgumentParser) -> None:
         help="the cluster, and jobs that have no other channel",
     )
     jobs.add_argument("--cluster", action=BooleanOptionalAction, help="faults of the cluster")
-    jobs.add_argument("--job", action="append", metavar="JOB", help="this job; * stands for any text; repeatable")
+    add_repeatable(jobs, "--job", "JOB", "this job; * stands for any text")
     add_pairs(jobs, "--tag", "jobs with this tag")
     add_pairs(jobs, "--metadata", "jobs with this metadata")
-    jobs.add_argument("--group", action="append", metavar="GROUP", help="jobs of this concurrency group; repeatable")
+    add_repeatable(jobs, "--group", "GROUP", "jobs of this concurrency group")
     jobs.add_argument("--owner", metavar="OWNER", help="jobs of this owner")
-    rest = change.add_argument_group("when")
-    rest.add_argument(
+    timing = change.add_argument_group("when")
+    add_repeatable(
+        timing,
         "--quiet",
+        "[DAYS] FROM-TO [ZONE]",
+        "when all but urgent messages wait for a digest, such as 22:00-07:00 or 'Sat,Sun 00:00-24:00 Asia/Tokyo' "
+        "(default zone: servers')",
         type=quiet_time,
-        action="append",
-        metavar="[DAYS] FROM-TO [ZONE]",
-        help="when all but urgent messages wait for a digest, such as 22:00-07:00 or 'Sat,Sun 00:00-24:00 Asia/Tokyo' "
-        "(default zone: servers'); repeatable",
     )
-    rest.add_argument(
+    timing.add_argument(
         "--limit", type=count, metavar="NUMBER", help="the most messages in an hour for each owner, besides urgent ones"
     )
-    add_escalation(rest)
+    add_escalation(timing)
     change.add_argument("--description", metavar="TEXT")
-    change.add_argument("--clear", action="append", default=[], choices=[*_EMPTY], help="repeatable")
+    change.add_argument("--clear", action="append", default=[], choices=[*_CLEARABLE_FIELDS], help="repeatable")
 
 
-def _add_input(group: _ActionsContainer, entered: ChannelInput, notice: str = "") -> None:
-    remark, parsing = _TYPES.get(entered.type, ("", {}))
-    about = (
-        entered.help,
-        entered.default and f"default: {entered.default}",
-        "secret" if entered.secret else "",
+def _add_input(group: _ActionsContainer, input: ChannelInput, notice: str = "") -> None:
+    remark, parsing = _PARSING_BY_INPUT_TYPE.get(input.type, ("", {}))
+    help_parts = (
+        input.help,
+        input.default and f"default: {input.default}",
+        "secret" if input.secret else "",
         remark,
         notice,
     )
     group.add_argument(
-        entered.flag,
-        dest=entered.path,
-        metavar=entered.metavar,
-        choices=[*entered.choices] or None,
-        help="; ".join(filter(None, about)),
+        input.flag,
+        dest=input.path,
+        metavar=input.metavar,
+        choices=[*input.choices] or None,
+        help="; ".join(filter(None, help_parts)),
         **parsing,
     )
 
 
 def quiet_time(text: str) -> dict[str, str]:
-    """Return the blackout for a time of day, such as `Mon-Fri 22:00-07:00 Europe/Berlin`."""
-    match = _QUIET.fullmatch(re.sub(r", +", ",", text.strip()))
-    start, end = (int(match[2]) * 60 + int(match[3]), int(match[4]) * 60 + int(match[5])) if match else (1440, 0)
-    if match is None or start >= 1440 or end > 1440 or int(match[3]) > 59 or int(match[5]) > 59:
-        raise ArgumentTypeError(
-            f"{text!r} is not a time of day: write 22:00-07:00 or 'Sat,Sun 00:00-24:00 Europe/Berlin'"
-        )
-    minutes = (end - start) % 1440 or 1440
-    blackout = {"schedule": f"{int(match[3])} {int(match[2])} * * {match[1] or '*'}", "duration": f"{minutes}m"}
-    return blackout | ({"timezone": match[6]} if match[6] else {})
+    """Convert a period such as `Mon-Fri 22:00-07:00 Europe/Berlin` to a cron schedule with a duration."""
+    if match := _QUIET_PATTERN.fullmatch(re.sub(r", +", ",", text.strip())):
+        days, *times, zone = match.groups()
+        start_hour, start_minute, end_hour, end_minute = map(int, times)
+        end = end_hour * 60 + end_minute
+        if start_hour < 24 and start_minute < 60 and end_minute < 60 and end <= _MINUTES_PER_DAY:
+            # The period may pass midnight. If it ends when it starts, it lasts a whole day.
+            minutes = (end - start_hour * 60 - start_minute) % _MINUTES_PER_DAY or _MINUTES_PER_DAY
+            blackout = {"schedule": f"{start_minute} {start_hour} * * {days or '*'}", "duration": f"{minutes}m"}
+            return blackout | ({"timezone": zone} if zone else {})
+    raise ArgumentTypeError(f"{text!r} is not a time of day: write 22:00-07:00 or 'Sat,Sun 00:00-24:00 Europe/Berlin'")
 
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda channel: channel["name"], whole=True),
-        Column("TYPE", lambda channel: channel["type"]),
-        Column("TARGET", lambda channel: channel["target"]),
-        Column("MESSAGES ABOUT", lambda channel: _subjects(channel)),
+        Column("NAME", "name", whole=True),
+        Column("TYPE", "type"),
+        Column("TARGET", "target"),
+        Column("MESSAGES ABOUT", lambda channel: _describe_subscriptions(channel)),
         Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", rank=1, style="red"),
-        Column("DESCRIPTION", lambda channel: channel["description"], rank=2),
+        Column("DESCRIPTION", "description", rank=2),
     ),
     (
         "name", "type", "target", "default", "cluster", "rules", "quiet", "limit", "fault", "description", "unused",
@@ -185,28 +196,29 @@ _LISTING = Listing(
 )  # fmt: skip
 
 
-def list_channels(context: Context, _arguments: Namespace) -> Exit:
+def list_channels(context: Context, _arguments: Namespace) -> None:
     channels = context.client.channels()
     empty = "No channels. Create one: dkron channel set ops --slack URL --default (--help has mail and other services)"
     context.output.rows(channels, _LISTING, empty)
-    for channel in channels if context.output.form is Format.PRETTY else ():
-        _warn(context, channel)
-    return Exit.OK
+    if context.output.form is Format.PRETTY:
+        for channel in channels:
+            _print_warnings(context, channel)
 
 
-def _warn(context: Context, channel: Channel) -> None:
+def _print_warnings(context: Context, channel: Channel) -> None:
     if unused := channel.get("unused"):
         context.note(f"dkron: channel {channel['name']} is not used: {unused}")
-    if notice := _notice(channel):
+    if notice := _get_kind_notice(channel):
         context.note(f"dkron: channel {channel['name']}: {notice}")
 
 
-def _notice(channel: Channel) -> str:
+def _get_kind_notice(channel: Channel) -> str:
+    """Return the general warning about the channel's service, if any. For Apprise, the URL scheme names the service."""
     kind = KINDS.get(channel["target"].removesuffix("://") if channel["type"] == "apprise" else channel["type"])
     return "" if kind is None else kind.notice
 
 
-def show_channel(context: Context, arguments: Namespace) -> Exit:
+def show_channel(context: Context, arguments: Namespace) -> None:
     channel = context.client.channel(arguments.channel)
     context.output.fields(
         channel,
@@ -215,42 +227,42 @@ def show_channel(context: Context, arguments: Namespace) -> Exit:
             Field("Description", channel["description"]),
             Field("Type", channel["type"]),
             Field("Target", channel["target"]),
-            *_details(channel),
+            *_describe_inputs(channel),
             Field("Secrets", ", ".join(channel["secrets"])),
-            Field("Messages about", _subjects(channel, "\n")),
+            Field("Messages about", _describe_subscriptions(channel, "\n")),
             Field("Quiet", "\n".join(show_blackout(blackout) for blackout in channel["quiet"])),
             Field("Limit", f"{channel['limit']} messages an hour for each owner"),
             Field("Escalates", show_escalation(channel.get("escalate"))),
             Field("Changed", f"{show_time(channel['updated_at'])} by {channel['updated_by']}"),
             Field("Fault", channel["fault"], "red"),
             Field("Not used", channel.get("unused", ""), "yellow"),
-            Field("Notice", _notice(channel), "yellow"),
+            Field("Notice", _get_kind_notice(channel), "yellow"),
         ],
     )
-    return Exit.OK
 
 
-def _details(channel: Channel) -> Iterator[Field]:
-    """Yield what a channel has besides its target and its secrets. A newer server may have kinds that are unknown."""
+def _describe_inputs(channel: Channel) -> Iterator[Field]:
+    """Yield the channel's settings except its destination and secrets; nothing for a kind that only the server
+    knows."""
     kind = KINDS.get(channel["type"])
-    for entered in kind.inputs[1:] if kind else ():
-        if not entered.secret:
-            value = entered.value_in(channel)
-            yield Field(entered.label, _SHOWN.get(entered.type, str)(value) if value else entered.default)
+    for input in kind.inputs[1:] if kind else ():
+        if not input.secret:
+            value = input.value_in(channel)
+            yield Field(input.label, _INPUT_FORMATTERS.get(input.type, str)(value) if value else input.default)
 
 
-def _subjects(channel: Channel, separator: str = "; ") -> str:
-    """Return what is reported to the channel."""
+def _describe_subscriptions(channel: Channel, separator: str = "; ") -> str:
+    """Describe which jobs and cluster alarms the channel is notified about."""
     receives = channel.get("receives") or ""
     if receives == "all":
-        return _RECEIVES[receives]
-    parts = [_RECEIVES.get(receives), "all jobs without another channel" if channel["default"] else ""]
-    parts += map(_rule, channel["rules"])
+        return _RECEIVES_LABELS[receives]
+    parts = [_RECEIVES_LABELS.get(receives), "all jobs without another channel" if channel["default"] else ""]
+    parts += map(_describe_rule, channel["rules"])
     parts.append("the cluster" if channel["default"] or channel["cluster"] else "")
     return separator.join(filter(None, parts)) or ("nothing" if channel.get("unused") else "jobs that name it")
 
 
-def _rule(rule: dict[str, Any]) -> str:
+def _describe_rule(rule: dict[str, Any]) -> str:
     parts = [
         f"jobs {', '.join(rule['jobs'])}".rstrip(),
         f"with tags {pairs(rule['tags'])}" if rule["tags"] else "",
@@ -261,49 +273,51 @@ def _rule(rule: dict[str, Any]) -> str:
     return " ".join(filter(None, parts))
 
 
-def set_channel(context: Context, arguments: Namespace) -> Exit:
+def set_channel(context: Context, arguments: Namespace) -> None:
     name = arguments.channel
     try:
         old: dict[str, Any] = {**context.client.channel(name)}
     except NotFound:
         old = {}
-    new = _changed(context, old, arguments)
-    first = not old and _is_for_everything(new) and not context.client.channels()
+    new = _apply_options(context, old, arguments)
+    first = not old and _is_default_candidate(new) and not context.client.channels()
     saved = context.client.put_channel(name, new | {"default": True} if first else new)
-    said = f"Channel {name} sends to {saved['target']}. Try it: dkron channel test {name}"
+    message = f"Channel {name} sends to {saved['target']}. Try it: dkron channel test {name}"
     if saved["fault"]:
         context.note(f"dkron: channel {name} can't send yet: {saved['fault']}")
-        said = f"Saved channel {name}."
+        message = f"Saved channel {name}."
     if first:
         role = "is also a default one" if arguments.receives else "is told about all jobs and the cluster"
-        said += f"\nAs the first channel, it {role}. --no-default ends that."
-    context.output.done(saved, said)
-    _warn(context, saved)
-    return Exit.OK
+        message += f"\nAs the first channel, it {role}. --no-default ends that."
+    context.output.done(saved, message)
+    _print_warnings(context, saved)
 
 
-def _is_for_everything(channel: dict[str, Any]) -> bool:
-    """Whether a new channel is meant as a default one, if there is no other."""
-    selects = channel.keys() & {"default", "cluster", "rules"} or channel.get("receives") == "urgent"
-    return not selects and not any(channel.get(kind) for kind in _NEVER_IMPLIED)
+def _is_default_candidate(channel: dict[str, Any]) -> bool:
+    """Return whether a new channel should become the default channel if it is the cluster's first."""
+    selects_jobs = channel.keys() & {"default", "cluster", "rules"} or channel.get("receives") == "urgent"
+    return not selects_jobs and not any(channel.get(kind) for kind in _EXPLICIT_DEFAULT_KINDS)
 
 
-def _changed(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
-    """Return the channel with the given options. Raises CommandError."""
-    given = {path: value for path in (*_INPUTS, *_COMMON) if (value := getattr(arguments, path)) is not None}
-    cleared = dict(_EMPTY[choice] for choice in arguments.clear)
+def _apply_options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
+    """Return a copy of the stored channel `old` with the changes that the options ask for. Raises CommandError."""
+    given = {
+        path: value for path in (*_INPUTS_BY_FIELD, *_COMMON_FIELDS) if (value := getattr(arguments, path)) is not None
+    }
+    cleared = dict(_CLEARABLE_FIELDS[choice] for choice in arguments.clear)
     kind = next((name for name, kind in KINDS.items() if kind.inputs[0].path in given), old.get("type", ""))
-    for path, (owner, entered) in _INPUTS.items():
-        if owner != kind and path in given | cleared:
-            raise CommandError(f"{entered.flag} is only for channels with {KINDS[owner].inputs[0].flag}", Exit.USAGE)
-        if path in given:
-            value = given[path]
-            given[path] = _options(context, old, arguments) if entered.type == "options" else _read(entered, value)
+    for path, (input_kind, input) in _INPUTS_BY_FIELD.items():
+        if input_kind != kind and path in given | cleared:
+            raise CommandError(f"{input.flag} is only for channels with {KINDS[input_kind].inputs[0].flag}", Exit.USAGE)
+        if path in given and input.type == "options":
+            given[path] = _merge_notifier_options(context, old, arguments)
+        elif path in given:
+            given[path] = _read_input(input, given[path])
     escalation = {"escalate.to": arguments.escalate_to, "escalate.after": arguments.escalate_after}
     given |= {path: value for path, value in escalation.items() if value is not None}
     if arguments.escalate_after and not (arguments.escalate_to or old.get("escalate")):
         raise CommandError("--escalate-after needs --escalate-to, which says who is told", Exit.USAGE)
-    rule = {field: value for option, field in _RULE.items() if (value := getattr(arguments, option))}
+    rule = {field: value for option, field in _RULE_FIELDS.items() if (value := getattr(arguments, option))}
     if rule:
         given["rules"] = [
             {field: dict(value) if field in ("tags", "metadata") else value for field, value in rule.items()}
@@ -311,79 +325,80 @@ def _changed(context: Context, old: dict[str, Any], arguments: Namespace) -> dic
 
     new = {**old}
     if kind != old.get("type"):
-        new = {field: value for field, value in old.items() if field not in _INPUTS} | dict.fromkeys(KINDS)
+        # The kind changes, so the settings of the previous kind must go.
+        new = {field: value for field, value in old.items() if field not in _INPUTS_BY_FIELD} | dict.fromkeys(KINDS)
     for path, value in (given | cleared).items():
         outer, _, field = path.partition(".")
         new[outer] = {**(new.get(outer) or {}), field: value} if field else value
     return new
 
 
-def _options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
-    """Return the options of the channel's notifier with those that are given. Raises CommandError."""
+def _merge_notifier_options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
+    """Return the options of the channel's notifier plug-in, updated from the command line. Raises CommandError."""
     name = arguments.notifier or old.get("notifier", "")
     known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
     secrets = {option["name"] for option in known.get(name, ()) if option["type"] == "secret"}
-    given = {option: _secret(text, option) if option in secrets else text for option, text in arguments.notifier_config}
+    given = {
+        option: _read_secret(text, option) if option in secrets else text for option, text in arguments.notifier_config
+    }
     return {**old["notifier_config"], **given} if old.get("notifier") == name else given
 
 
-def _read(entered: ChannelInput, value: Any) -> Any:
-    """Return the value that an option stands for. Raises CommandError."""
-    if entered.type == "pairs":
-        return _pairs(entered, value)
-    if entered.secret:
-        return _secret(value, "URL").strip() if entered.type == "url" else _secret(value, entered.label.lower())
-    return read_argument(value[1:]) if entered.type == "lines" and value.startswith("@") else value
+def _read_input(input: ChannelInput, value: Any) -> Any:
+    """Return the value of an option, which may have to be read from a file or standard input. Raises CommandError."""
+    if input.type == "pairs":
+        return _read_pairs(input, value)
+    if input.secret:
+        return _read_secret(value, "URL").strip() if input.type == "url" else _read_secret(value, input.label.lower())
+    return read_argument(value[1:]) if input.type == "lines" and value.startswith("@") else value
 
 
-def _secret(text: str, what: str) -> str:
-    """Return the value of an option that is a secret: the text itself, `@FILE`, or `-` for standard input. Raises
-    CommandError."""
-    first, *more = _secret_lines(text, what)
+def _read_secret(text: str, label: str) -> str:
+    """Read a secret of one line, given as the text itself, `@FILE`, or `-` for standard input. Raises CommandError."""
+    first, *more = _read_secret_lines(text, label)
     if more:
         name = display_name(text.removeprefix("@"))
-        raise CommandError(f"{name} has several lines: it must contain only the {what}", Exit.USAGE)
+        raise CommandError(f"{name} has several lines: it must contain only the {label}", Exit.USAGE)
     return first
 
 
-def _secret_lines(text: str, what: str) -> list[str]:
-    """Return the lines of a secret value that are not empty. Raises CommandError, also if there are none."""
+def _read_secret_lines(text: str, label: str) -> list[str]:
+    """Return the non-empty lines of a secret. Raises CommandError if it is unreadable or empty."""
     if text == "-" and sys.stdin.isatty():
         from getpass import getpass
 
-        return [getpass(f"{what}: ")]
+        return [getpass(f"{label}: ")]
     if text != "-" and text[:1] != "@":
         return [text]
     name = text.removeprefix("@")
     lines = [line for line in read_argument(name).split("\n") if line.strip()]
     if not lines:
-        raise CommandError(f"{display_name(name)} is empty: it must contain the {what}", Exit.USAGE)
+        raise CommandError(f"{display_name(name)} is empty: it must contain the {label}", Exit.USAGE)
     return lines
 
 
-def _pairs(entered: ChannelInput, given: list[str]) -> dict[str, str]:
+def _read_pairs(input: ChannelInput, given: list[str]) -> dict[str, str]:
     values: dict[str, str] = {}
     for text in given:
-        for line in "\n".join(_secret_lines(text, entered.label.lower())).splitlines():
+        for line in "\n".join(_read_secret_lines(text, input.label.lower())).splitlines():
             name, colon, value = line.partition(":")
             if not colon:
-                raise CommandError(f"{entered.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", Exit.USAGE)
+                raise CommandError(f"{input.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", Exit.USAGE)
             values[name.strip()] = value.strip()
     return values
 
 
-def delete_channel(context: Context, arguments: Namespace) -> Exit:
+def delete_channel(context: Context, arguments: Namespace) -> None:
     context.output.done(context.client.delete_channel(arguments.channel), f"Deleted channel {arguments.channel}.")
-    return Exit.OK
 
 
-def test_channel(context: Context, arguments: Namespace) -> Exit:
+def test_channel(context: Context, arguments: Namespace) -> None:
     name = arguments.channel
     try:
         channel = context.client.test_channel(name)
     except Unavailable as error:
+        # 502 means that the server couldn't deliver the message, so the exit code must not say that the server is down.
         if error.status != 502:
             raise
         raise CommandError(str(error), Exit.FAILED) from error
     context.output.done(channel, f"Sent a test message to {channel['target']}.")
-    return Exit.OK

@@ -1,22 +1,19 @@
-"""`dkron notification …`: what was sent to the channels."""
+"""Implements `dkron notification`, which shows the messages about failures that were sent to mail and chat channels."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Column, Field, Listing, state_style
-from dkronpy.cli.base.parser import add_command, add_group, count
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count
 from dkronpy.cli.base.terminal import show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Notification, Subject
 
-_MOST: Final = 500
+_MAX_NOTIFICATIONS: Final = 500
 """The most notifications that the server returns."""
 
 
@@ -38,73 +35,76 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("ID", lambda found: found["id"], whole=True),
-        Column("MADE", lambda found: show_time(found["made_at"]), rank=1),
-        Column("CHANNEL", lambda found: _receiver(found), whole=True),
-        Column("STATE", lambda found: found["state"], style=state_style),
-        Column("TITLE", lambda found: found["title"]),
-        Column("ERROR", lambda found: found["error"] or _undelivered(found), rank=2, style="red"),
+        Column("ID", "id", whole=True),
+        Column("MADE", lambda notification: show_time(notification["made_at"]), rank=1),
+        Column("CHANNEL", lambda notification: _describe_recipient(notification), whole=True),
+        Column("STATE", "state", style=state_style),
+        Column("TITLE", "title"),
+        Column("ERROR", lambda row: row["error"] or _describe_replaced_channels(row), rank=2, style="red"),
     ),
     ("id", "made_at", "channel", "address", "state", "ended_at", "attempts", "title", "error"),
 )
 
 
-def list_notifications(context: Context, arguments: Namespace) -> Exit:
-    given = {"job": arguments.job, "channel": arguments.channel, "limit": str(arguments.limit or _MOST)}
-    notifications = context.client.notifications({name: value for name, value in given.items() if value})
+def list_notifications(context: Context, arguments: Namespace) -> None:
+    filters = {"job": arguments.job, "channel": arguments.channel, "limit": str(arguments.limit or _MAX_NOTIFICATIONS)}
+    notifications = context.client.notifications({name: value for name, value in filters.items() if value})
     context.output.rows(notifications, _LISTING, "No notifications.")
-    return Exit.OK
 
 
-def show_notification(context: Context, arguments: Namespace) -> Exit:
-    wanted = arguments.id
-    everything = context.client.notifications({"limit": str(_MOST)})
-    notification = next((each for each in everything if each["id"] == wanted), None)
+def show_notification(context: Context, arguments: Namespace) -> None:
+    notification_id = arguments.id
+    notifications = context.client.notifications({"limit": str(_MAX_NOTIFICATIONS)})
+    notification = next((each for each in notifications if each["id"] == notification_id), None)
     if notification is None:
-        raise CommandError(f"there is no notification {wanted!r}", Exit.NOT_FOUND)
+        raise CommandError(f"there is no notification {notification_id!r}", Exit.NOT_FOUND)
     more = [f"and {notification['more']} more"] if notification["more"] else []
     context.output.fields(
         notification,
         [
             Field("Notification", notification["id"]),
             Field("Title", notification["title"]),
-            Field("Channel", _receiver(notification)),
-            Field("Instead of", _undelivered(notification), "yellow"),
+            Field("Channel", _describe_recipient(notification)),
+            Field("Instead of", _describe_replaced_channels(notification), "yellow"),
             Field("Made", show_time(notification["made_at"])),
-            Field("State", _state(notification), state_style(notification["state"])),
+            Field("State", _describe_state(notification), state_style(notification["state"])),
             Field("Attempts", str(notification["attempts"] or "")),
             Field("Error", notification["error"], "red"),
-            Field("About", "\n".join([*map(_subject, notification["subjects"]), *more])),
+            Field("About", "\n".join([*map(_describe_subject, notification["subjects"]), *more])),
         ],
     )
-    return Exit.OK
 
 
-def _receiver(found: Notification) -> str:
-    name = f"{found['channel']} ({found['address']})" if found["address"] else found["channel"]
-    return f"{name} for {', '.join(others)}" if (others := _instead_of(found)) else name
+def _describe_recipient(notification: Notification) -> str:
+    name = notification["channel"] + (f" ({notification['address']})" if notification["address"] else "")
+    return f"{name} for {', '.join(others)}" if (others := _find_replaced_channels(notification)) else name
 
 
-def _instead_of(found: Notification) -> dict[str, str]:
-    """Return the channels that should have been told, and why they were not. Servers up to 0.3.0 don't say."""
-    return {one["instead_of"]: one["undelivered"] for one in found["subjects"] if one.get("instead_of")}
+def _find_replaced_channels(notification: Notification) -> dict[str, str]:
+    """Return the channels that this notification stands in for, each with the reason why it could not be notified."""
+    # Servers up to 0.3.0 don't send `instead_of`.
+    subjects = notification["subjects"]
+    return {subject["instead_of"]: subject["undelivered"] for subject in subjects if subject.get("instead_of")}
 
 
-def _undelivered(found: Notification) -> str:
-    return "; ".join(f"{channel}: {reason}" for channel, reason in _instead_of(found).items())
+def _describe_replaced_channels(notification: Notification) -> str:
+    return "; ".join(f"{channel}: {reason}" for channel, reason in _find_replaced_channels(notification).items())
 
 
-def _state(found: Notification) -> str:
-    time = found["ended_at"] or found["next_attempt_at"]
-    return f"{found['state']} {'at' if found['ended_at'] else 'until'} {show_time(time)}" if time else found["state"]
+def _describe_state(notification: Notification) -> str:
+    if time := notification["ended_at"]:
+        return f"{notification['state']} at {show_time(time)}"
+    if time := notification["next_attempt_at"]:
+        return f"{notification['state']} until {show_time(time)}"
+    return notification["state"]
 
 
-def _subject(subject: Subject) -> str:
-    """Return what happened to a job, on one line."""
+def _describe_subject(subject: Subject) -> str:
+    """Describe on one line a problem that the notification reports, such as the failures of one job."""
     times = f"{subject['count']} times " if subject["count"] > 1 else ""
     ended = f", until {show_time(subject['ended_at'])}" if subject["ended_at"] else ""
     node = f" on {subject['node']}" if subject["node"] else ""
-    # Servers of 0.2.0 know neither causes nor occasions.
+    # Servers of 0.2.0 send neither `cause` nor `occasion`, which is why the message was sent, such as a reminder.
     reason = subject["detail"] or subject.get("cause")
     marks = [mark for mark in ("urgent", "flapping") if subject.get(mark)]
     if (occasion := subject.get("occasion", "news")) != "news":

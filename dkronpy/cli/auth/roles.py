@@ -1,24 +1,20 @@
-"""`dkron role …`: what the holders of tokens, and members of the identity provider's groups, may do."""
+"""Implements `dkron role`. A role says what an API token or a signed-in user may do, and with which jobs."""
 
 from __future__ import annotations
 
-from argparse import BooleanOptionalAction
+from argparse import BooleanOptionalAction, Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context
 from dkronpy.cli.base.output import Column, Field, Listing, pairs
-from dkronpy.cli.base.parser import add_command, add_group, add_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.client import NotFound
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Role
 
-_MORE: Final = """\
+_HELP_DETAILS: Final = """\
 A role covers all jobs, or those that meet every condition: --job, --owner and
 --metadata. In these and the other values, * stands for any text.
 
@@ -38,30 +34,23 @@ def add_commands(commands: Subcommands) -> None:
         "create",
         create_role,
         "create a role",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=[
             "dkron role create team-a --level editor --job 'team-a-*' --user team-a",
             "dkron role create support --level viewer --output",
         ],
     )
     create.add_argument("--level", required=True, choices=["viewer", "runner", "editor", "admin"])
-    create.add_argument("--job", action="append", metavar="JOB", help="cover jobs with this name; repeatable")
-    create.add_argument("--owner", action="append", metavar="OWNER", help="cover jobs of this owner; repeatable")
+    add_repeatable(create, "--job", "JOB", "cover jobs with this name")
+    add_repeatable(create, "--owner", "OWNER", "cover jobs of this owner")
     add_pairs(create, "--metadata", "cover jobs with this metadata")
     create.add_argument("--output", action=BooleanOptionalAction, help="show output (default: all but viewers see it)")
-    create.add_argument("--executor", action="append", metavar="EXECUTOR", help="jobs may use this one; repeatable")
-    create.add_argument("--user", action="append", metavar="USER", help="jobs may run as this user; repeatable")
+    add_repeatable(create, "--executor", "EXECUTOR", "jobs may use this one")
+    add_repeatable(create, "--user", "USER", "jobs may run as this user")
     add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
-    create.add_argument("--channel", action="append", metavar="CHANNEL", help="jobs may notify this one; repeatable")
-    create.add_argument(
-        "--concurrency-group", action="append", metavar="GROUP", help="jobs may name this one; repeatable"
-    )
-    create.add_argument(
-        "--group",
-        action="append",
-        metavar="GROUP",
-        help="members of this group of the identity provider have the role; repeatable",
-    )
+    add_repeatable(create, "--channel", "CHANNEL", "jobs may notify this one")
+    add_repeatable(create, "--concurrency-group", "GROUP", "jobs may name this one")
+    add_repeatable(create, "--group", "GROUP", "members of this group of the identity provider have the role")
     create.add_argument("--description", default="", metavar="TEXT")
     create.add_argument("--replace", action="store_true", help="replace the role if it exists")
     delete = add_command(group, "delete", delete_role, "delete a role that no token has")
@@ -71,10 +60,10 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING: Final = Listing(
     (
-        Column("NAME", lambda role: role["name"], whole=True),
-        Column("LEVEL", lambda role: role["level"]),
-        Column("JOBS", lambda role: _jobs(role)),
-        Column("LIMITS", lambda role: _limits(role), rank=1),
+        Column("NAME", "name", whole=True),
+        Column("LEVEL", "level"),
+        Column("JOBS", lambda role: _describe_jobs(role)),
+        Column("LIMITS", lambda role: _describe_limits(role), rank=1),
         Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], rank=2),
     ),
     (
@@ -95,7 +84,7 @@ _LISTING: Final = Listing(
 )
 
 
-def _jobs(role: Role) -> str:
+def _describe_jobs(role: Role) -> str:
     """Say which jobs a role covers."""
     parts = [
         ", ".join(role["jobs"]),
@@ -105,8 +94,8 @@ def _jobs(role: Role) -> str:
     return " ".join(filter(None, parts)) or "all"
 
 
-def _limits(role: Role) -> str:
-    """Say what the jobs of an editor may be."""
+def _describe_limits(role: Role) -> str:
+    """Describe the restrictions on the jobs that a user with this role may write."""
     parts = [
         f"executor {' or '.join(role['executors'])}" if role["executors"] else "",
         f"user {' or '.join(role['users'])}" if role["users"] else "",
@@ -118,18 +107,16 @@ def _limits(role: Role) -> str:
 
 
 def in_words(role: Role) -> str:
-    """Say what a role allows."""
-    limits = f"; only {_limits(role)}" if _limits(role) else ""
-    jobs = "all jobs" if _jobs(role) == "all" else f"jobs {_jobs(role)}"
+    limits = f"; only {_describe_limits(role)}" if _describe_limits(role) else ""
+    jobs = "all jobs" if _describe_jobs(role) == "all" else f"jobs {_describe_jobs(role)}"
     return f"{role['level']} of {jobs}{limits}"
 
 
-def list_roles(context: Context, _arguments: Namespace) -> Exit:
+def list_roles(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.roles(), _LISTING, "No roles.")
-    return Exit.OK
 
 
-def show_role(context: Context, arguments: Namespace) -> Exit:
+def show_role(context: Context, arguments: Namespace) -> None:
     role = context.client.role(arguments.role)
     output = {None: "", True: "shown", False: "hidden"}[role["output"]]
     changed = "" if role["built_in"] else f"{show_time(role['updated_at'])} by {role['updated_by']}"
@@ -139,19 +126,18 @@ def show_role(context: Context, arguments: Namespace) -> Exit:
             Field("Role", role["name"]),
             Field("Description", role["description"]),
             Field("Level", role["level"]),
-            Field("Jobs", _jobs(role)),
+            Field("Jobs", _describe_jobs(role)),
             Field("Output", output),
-            Field("Limits", _limits(role)),
+            Field("Limits", _describe_limits(role)),
             Field("Groups", ", ".join(role["groups"])),
             Field("Changed", changed or "never: it is built in"),
         ],
     )
-    return Exit.OK
 
 
-def create_role(context: Context, arguments: Namespace) -> Exit:
+def create_role(context: Context, arguments: Namespace) -> None:
     name = arguments.role
-    if not arguments.replace and _exists(context, name):
+    if not arguments.replace and _has_role(context, name):
         raise CommandError(f"role {name} already exists: change it with --replace, which replaces all of it")
     role = {
         "level": arguments.level,
@@ -165,16 +151,15 @@ def create_role(context: Context, arguments: Namespace) -> Exit:
         "tags": dict(arguments.tag),
         "groups": arguments.group or [],
     }
-    used = {"channels": arguments.channel, "concurrency_groups": arguments.concurrency_group}
-    role |= {field: names for field, names in used.items() if names}  # servers of 0.2.0 refuse these fields
-    made = context.client.put_role(name, role)
-    if made["level"] == "editor" and _jobs(made) != "all" and not made["users"]:
+    optional_limits = {"channels": arguments.channel, "concurrency_groups": arguments.concurrency_group}
+    role |= {field: names for field, names in optional_limits.items() if names}  # servers of 0.2.0 refuse these fields
+    saved = context.client.put_role(name, role)
+    if saved["level"] == "editor" and _describe_jobs(saved) != "all" and not saved["users"]:
         context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")
-    context.output.done(made, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}")
-    return Exit.OK
+    context.output.done(saved, f"Saved role {name}. Make a token with it: dkron token create NAME --role {name}")
 
 
-def _exists(context: Context, name: str) -> bool:
+def _has_role(context: Context, name: str) -> bool:
     try:
         context.client.role(name)
     except NotFound:
@@ -182,6 +167,5 @@ def _exists(context: Context, name: str) -> bool:
     return True
 
 
-def delete_role(context: Context, arguments: Namespace) -> Exit:
+def delete_role(context: Context, arguments: Namespace) -> None:
     context.output.done(context.client.delete_role(arguments.role), f"Deleted role {arguments.role}.")
-    return Exit.OK

@@ -1,24 +1,21 @@
-"""`dkron token …`: tokens of the HTTP API."""
+"""Implements `dkron token`, which creates, lists and revokes the bearer tokens of the HTTP API."""
 
 from __future__ import annotations
 
 import shlex
+from argparse import Namespace
+from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, add_group, when
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.output import Column, Listing, join_first
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, when
 from dkronpy.cli.base.terminal import WHEN, show_relative, show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from datetime import datetime
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Leaver, Token
 
-_MOST_NAMED: Final = 10
+_MAX_LISTED_JOBS: Final = 10
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -35,7 +32,7 @@ def add_commands(commands: Subcommands) -> None:
             "dkron token create anna --role team-a --role viewer > anna.token",
         ],
     )
-    create.add_argument("--role", action="append", required=True, metavar="ROLE", help="a role that it has; repeatable")
+    add_repeatable(create, "--role", "ROLE", "a role that it has", required=True)
     expiry = create.add_mutually_exclusive_group()
     expiry.add_argument("--expires-in", default="", metavar="DURATION", help="how long it works, such as 90d")
     expiry.add_argument("--expires-at", type=when, metavar="TIME", help=f"until when it works: {WHEN}")
@@ -50,62 +47,56 @@ def add_commands(commands: Subcommands) -> None:
         command.add_argument("token", metavar="NAME")
 
 
-def _listing(now: datetime) -> Listing:
+def _build_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("NAME", lambda token: token["name"], whole=True),
-            Column("ROLES", lambda token: joined(token["roles"])),
+            Column("NAME", "name", whole=True),
+            Column("ROLES", "roles"),
             Column(
                 "EXPIRES", lambda token: show_relative(token["expires_at"], now) if token["expires_at"] else "never"
             ),
             Column("USED", lambda token: show_relative(token["used_at"], now) if token["used_at"] else "never", rank=1),
-            Column("FROM", lambda token: token["used_from"], rank=2),
-            Column("MADE BY", lambda token: token["created_by"], rank=3),
+            Column("FROM", "used_from", rank=2),
+            Column("MADE BY", "created_by", rank=3),
         ),
         ("name", "roles", "expires_at", "expired", "used_at", "used_from", "created_at", "created_by"),
     )
 
 
-def joined(names: list[str]) -> str:
-    return ", ".join(names)
-
-
-def list_tokens(context: Context, _arguments: Namespace) -> Exit:
+def list_tokens(context: Context, _arguments: Namespace) -> None:
     empty = "No tokens, except for those of the token file. Make one: dkron token create ci --role runner"
-    context.output.rows(context.client.tokens(), _listing(context.now), empty)
-    return Exit.OK
+    context.output.rows(context.client.tokens(), _build_listing(context.now), empty)
 
 
-def create_token(context: Context, arguments: Namespace) -> Exit:
-    made = context.client.create_token(
+def create_token(context: Context, arguments: Namespace) -> None:
+    created = context.client.create_token(
         arguments.token, arguments.role, expires_in=arguments.expires_in, expires_at=arguments.expires_at or ""
     )
-    until = f"works until {show_time(made['expires_at'])}" if made["expires_at"] else "does not expire"
-    context.note(f"dkron: token {made['name']} {until} and is not shown again")
-    context.output.done(made, made.get("token", ""))
-    return Exit.OK
+    until = f"works until {show_time(created['expires_at'])}" if created["expires_at"] else "does not expire"
+    context.note(f"dkron: token {created['name']} {until} and is not shown again")
+    context.output.done(created, created.get("token", ""))
 
 
-def revoke_token(context: Context, arguments: Namespace) -> Exit:
+def revoke_token(context: Context, arguments: Namespace) -> None:
     revoked = context.client.revoke_token(arguments.token)
     context.output.done(revoked, "\n".join([f"Revoked token {arguments.token}.", *aftermath(revoked)]))
-    return Exit.OK
 
 
-def aftermath(gone: Token | Leaver) -> list[str]:
-    """Return lines about the links that have ended with a token or a person, and about what its holder may keep."""
-    name, lines = gone["name"], list[str]()
-    if links := gone.get("links"):
+def aftermath(revoked: Token | Leaver) -> list[str]:
+    """Return lines about the access that ended with a token or user, and the access that the holder may still have.
+
+    Signed links, which start a job, end with their owner. Ping URLs, at which external runs are reported, don't."""
+    name, lines = revoked["name"], list[str]()
+    if links := revoked.get("links"):
         lines.append("These links have ended:")
         lines += [f"  {link['job_name']} {link['id']}  {link['description']}".rstrip() for link in links]
         lines.append(f"To keep their URLs working, which {name} may still know: dkron link take JOB ID")
         lines.append(f"  or all of them: dkron link take --owner {shlex.quote(name)}")
-    if tokens := gone.get("made_tokens"):
-        lines.append(f"These tokens were made by {name}, and still work: {joined(tokens)}")
+    if tokens := revoked.get("made_tokens"):
+        lines.append(f"These tokens were made by {name}, and still work: {', '.join(tokens)}")
         lines.append("  End one: dkron token revoke NAME")
-    if jobs := gone.get("ping_jobs"):
-        more = f" and {len(jobs) - _MOST_NAMED} more" if len(jobs) > _MOST_NAMED else ""
-        lines.append(f"{name} could read the ping URLs of these jobs: {joined(jobs[:_MOST_NAMED])}{more}")
+    if jobs := revoked.get("ping_jobs"):
+        lines.append(f"{name} could read the ping URLs of these jobs: {join_first(jobs, _MAX_LISTED_JOBS)}")
         lines.append(f"  See which were read: dkron activity --by {shlex.quote(name)} --kind ping")
         lines.append("  Replace one: dkron job ping JOB --renew")
     return lines

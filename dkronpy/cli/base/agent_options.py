@@ -1,46 +1,49 @@
-"""Commands that take the options of `dkron agent`. The configuration parses these options, not argparse."""
+"""Supports commands that take the options of `dkron agent`. The configuration loader parses those, not argparse."""
 
 from __future__ import annotations
 
 import argparse
 import os
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Parser, Run, Subcommands
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Parser, Run, Subcommands
     from dkronpy.cluster.config import Loaded
 
 
 def add_agent_command(
-    commands: Subcommands, name: str, run: Run, about: str, described: Callable[[], Parser], argument: str = "words"
+    commands: Subcommands,
+    name: str,
+    run: Run,
+    summary: str,
+    build_help_parser: Callable[[], Parser],
+    dest: str = "words",
 ) -> None:
-    """Add a command that gets all its arguments unparsed, as `argument`. `described` returns a parser with its options,
-    for the help and for completion."""
+    """Add a command that receives its arguments unparsed, in the attribute `dest`. `build_help_parser` returns a parser
+    that only serves --help and shell completion."""
 
-    def run_or_help(context: Context, arguments: argparse.Namespace) -> int:
-        if {"-h", "--help"}.isdisjoint(getattr(arguments, argument)):
+    def run_or_help(context: Context, arguments: argparse.Namespace) -> int | None:
+        if {"-h", "--help"}.isdisjoint(getattr(arguments, dest)):
             return run(context, arguments)
-        described().print_help()
+        build_help_parser().print_help()
         return Exit.OK
 
     # No argument starts with this prefix, so argparse takes every option as a positional argument.
-    command = commands.add_parser(name, help=about, add_help=False, prefix_chars="\0")
-    command.add_argument(argument, nargs=argparse.REMAINDER)
+    command = commands.add_parser(name, help=summary, add_help=False, prefix_chars="\0")
+    command.add_argument(dest, nargs=argparse.REMAINDER)
     command.set_defaults(run=run_or_help)
-    command.described = described
+    command.described = build_help_parser
 
 
-def load_config(options: Sequence[str], words: list[str] | None = None) -> Loaded:
-    """Load the configuration with these options. Arguments that belong to no option are added to `words`, or are
-    problems without it. Raises CommandError with every problem."""
+def load_config(options: Sequence[str], positionals: list[str] | None = None) -> Loaded:
+    """Load the agent's configuration, overridden by `options`. Positional arguments are appended to `positionals`, or
+    rejected if that is None. Raises CommandError with all problems."""
     from dkronpy.cluster import config
 
     try:
-        return config.load(options, os.environ, words=words)
+        return config.load(options, os.environ, words=positionals)
     except config.ConfigError as error:
         raise CommandError("invalid configuration", Exit.USAGE, tuple(str(error).splitlines())) from error

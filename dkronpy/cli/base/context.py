@@ -1,24 +1,21 @@
-"""What commands work with, and how they end."""
+"""Defines the context that every `dkron` command receives, the exit codes, and the error that ends a command."""
 
 from __future__ import annotations
 
 import os
 import sys
+from argparse import Namespace
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from enum import IntEnum
 from functools import cached_property
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
-from dkronpy.cli.base.output import Format, Output
+from dkronpy.cli.base.output import Format, Output, plain
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.client import DEFAULT_URL, Client
 from dkronpy.client.values import Certificates, certificates
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Sequence
-
-# ---- Exit codes, and the error that ends a command.
 
 
 class Exit(IntEnum):
@@ -30,13 +27,13 @@ class Exit(IntEnum):
     USAGE = 2
     """The command line or a file is invalid; nothing was changed."""
     NOT_FOUND = 3
-    """No such job, execution or member."""
+    """The job, execution or cluster member doesn't exist."""
     UNREACHABLE = 4
     """No server answers, or the cluster has no leader or store; try again later."""
     RUN_FAILED = 5
-    """`job run --wait`: the run did not succeed. `job run --follow`: nor did its command end with an exit code."""
+    """The run that `job run` waited for did not succeed. With --follow, the job's own exit code is preferred."""
     INTERRUPTED = 130
-    """Ctrl-C."""
+    """The user pressed Ctrl-C."""
     PIPE = 141
     """The reader of the output closed the pipe, as `head` does."""
 
@@ -50,17 +47,25 @@ class CommandError(Exception):
         self.notes = notes
 
 
-# ---- The context of every command: a client of the server, and the output.
+@contextmanager
+def as_usage_error(prefix: str = "") -> Generator[None]:
+    """Turn a ValueError in the block into a CommandError that blames the command line or an input file."""
+    try:
+        yield
+    except ValueError as error:
+        raise CommandError(f"{prefix}{error}", Exit.USAGE) from error
 
 
 class Context:
-    """`now` is the time to which all of a command's output refers. Leaving the `with` block closes the connections."""
+    """The API client and the output of one command. Leaving the `with` block closes the connections.
 
-    def __init__(self, url: str, token: str, files: Sequence[str | None], output: Output, now: datetime) -> None:
-        """`files` are those of the options for TLS; None if they are not given."""
+    `now` is read once, so that all relative times in the output agree."""
+
+    def __init__(self, url: str, token: str, tls_files: Sequence[str | None], output: Output, now: datetime) -> None:
+        """`tls_files` are the values of --ca-file, --cert-file and --key-file, with None for an absent option."""
         self.url = url
         self.token = token
-        self._files = files
+        self._tls_files = tls_files
         self.output = output
         self.now = now
         self._clients = list[Client]()
@@ -92,17 +97,13 @@ class Context:
     @cached_property
     def certificates(self) -> Certificates:
         """The files for TLS, from the options and the environment."""
-        try:
-            return certificates(*self._files)
-        except ValueError as error:
-            raise CommandError(str(error), Exit.USAGE) from error
+        with as_usage_error():
+            return certificates(*self._tls_files)
 
     def client_for(self, url: str) -> Client:
         """Return a client of another server, with the same token and certificates."""
-        try:
+        with as_usage_error():
             client = Client(url, token=self.token, **self.certificates._asdict())
-        except ValueError as error:
-            raise CommandError(str(error), Exit.USAGE) from error
         self._clients.append(client)
         return client
 
@@ -120,6 +121,10 @@ class Context:
         sys.stderr.flush()
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):
             raise CommandError("nothing was done")
+
+    def warn(self, text: str) -> None:
+        """Print one line to standard error, after the program's name and with control characters escaped."""
+        self.note(f"dkron: {plain(text)}")
 
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""

@@ -1,4 +1,4 @@
-"""Lets the user edit a text in an editor, and keeps it if it can't be used."""
+"""Lets the user edit a text in $EDITOR, for `dkron job edit`."""
 
 from __future__ import annotations
 
@@ -8,25 +8,21 @@ import shutil
 import signal
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import read_argument
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from dkronpy.cli.base.context import Context
 
 
 class EditedFile:
-    """A YAML file that the user edits. When an error ends the `with` block, a changed file stays, and its name is
-    printed."""
+    """A temporary YAML file that the user edits. If an error ends the `with` block, a changed file is kept and its path
+    is printed, so that the user's work isn't lost."""
 
     def __init__(self, context: Context, name: str, text: str) -> None:
         self.text = text
-        self._first = _content(text)
+        self._original = _strip_comments(text)
         self._context = context
         descriptor, path = tempfile.mkstemp(prefix=f"dkron-{name}-", suffix=".yml")
         os.close(descriptor)
@@ -43,41 +39,41 @@ class EditedFile:
 
     @property
     def unsaved(self) -> bool:
-        """Whether the file has other content than at first. An empty file has none."""
-        return _content(self._path.read_text("utf-8", "replace")) not in ("", self._first)
+        """Whether the user has changed more than comments. Emptying the file means cancelling, and doesn't count."""
+        return _strip_comments(self._path.read_text("utf-8", "replace")) not in ("", self._original)
 
     def edit(self, remarks: Sequence[str]) -> bool:
-        """Open the editor with remarks above the text. Returns whether the user has changed the text, or deleted the
-        remarks."""
-        head = [f"# {line}\n" for line in remarks]
-        self._path.write_text("".join(head) + self.text, "utf-8")
+        """Open the editor, with the remarks as comments above the text. Return whether the user wants to submit the
+        text, which the user shows by changing it or by deleting the remarks."""
+        header = [f"# {line}\n" for line in remarks]
+        self._path.write_text("".join(header) + self.text, "utf-8")
         _open_editor(self._path)
-        before, lines = _content(self.text), read_argument(str(self._path)).splitlines(keepends=True)
-        self.text = "".join(line for line in lines if line not in head)
-        after = _content(self.text)
-        return bool(after) and (after != before or not {*head} & {*lines})
+        before, lines = _strip_comments(self.text), read_argument(str(self._path)).splitlines(keepends=True)
+        self.text = "".join(line for line in lines if line not in header)
+        after = _strip_comments(self.text)
+        return bool(after) and (after != before or not {*header} & {*lines})
 
 
-def _content(text: str) -> str:
+def _strip_comments(text: str) -> str:
     """Return the text without comments and empty lines."""
     return "\n".join(line for line in text.splitlines() if line.strip() and not line.startswith("#"))
 
 
 def _open_editor(path: Path) -> None:
     """Open a file in the user's editor, and wait until it is closed. Raises CommandError."""
-    command = _editor()
-    before = signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the editor
+    command = _find_editor()
+    previous_handler = signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is for the editor
     try:
         code = subprocess.run([*command, str(path)], check=False).returncode
     except OSError as error:
         raise CommandError(f"cannot start the editor {command[0]}: {error.strerror}", Exit.USAGE) from error
     finally:
-        signal.signal(signal.SIGINT, before)
+        signal.signal(signal.SIGINT, previous_handler)
     if code:
         raise CommandError(f"nothing was changed: the editor {command[0]} ended with exit code {code}")
 
 
-def _editor() -> Sequence[str]:
+def _find_editor() -> Sequence[str]:
     for variable in ("VISUAL", "EDITOR"):
         try:
             if command := shlex.split(os.environ.get(variable, "")):

@@ -1,4 +1,4 @@
-"""Files named on the command line; `-` is standard input."""
+"""Reads the files that are named on the command line. The name `-` means standard input."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from typing import Final
 from dkronpy.cli.base.context import CommandError, Exit
 from dkronpy.util.files.text import STANDARD_INPUT, decoded, read_bytes
 
-_SUFFIXES: Final = (".yml", ".yaml", ".json")
+_DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
 
 
 def documents_in(name: str) -> list[str]:
-    """Return the file with this name, or the YAML and JSON files in this directory. Raises CommandError."""
+    """Expand a directory to the YAML and JSON files below it. Return any other name as it is. Raises CommandError."""
     path = Path(name)
     if name == "-" or not path.is_dir():
         return [name]
     paths = sorted(
         file
         for file in path.rglob("*")
-        if file.suffix.lower() in _SUFFIXES
-        and (file.is_file() or not file.exists())  # reading reports a broken link
+        if file.suffix.lower() in _DOCUMENT_SUFFIXES
+        and (file.is_file() or not file.exists())  # keep broken links, so that reading them reports an error
         and not any(part.startswith(".") for part in file.relative_to(path).parts)
     )
     if not paths:
-        raise CommandError(f"{name} has no {', '.join(_SUFFIXES[:-1])} or {_SUFFIXES[-1]} files", Exit.USAGE)
+        raise CommandError(f"{name} has no .yml, .yaml or .json files", Exit.USAGE)
     return [str(file) for file in paths]
 
 
 def display_name(name: str) -> str:
-    """Return what messages call the file."""
+    """Return the name of a file as error messages show it."""
     return STANDARD_INPUT if name == "-" else name
 
 

@@ -1,4 +1,4 @@
-"""Print results in one of four formats.
+"""Prints the results of `dkron` commands in one of four formats.
 
 `pretty` is for people: fitted to the terminal, in colour unless NO_COLOR is set, with relative or local times.
 `tabular` is for `cut` and `awk`: a header and tab-separated values, as the API returns them. `json` and `yaml` are the
@@ -11,19 +11,17 @@ import json
 import os
 import re
 import sys
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from dkronpy.cli.base.terminal import Terminal, shortened, width, wrapped
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
-
-_CONTROL = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
-_GAP = "  "
-_MIN_WIDTH = 4
-"""Columns are never shortened below this."""
+_T = TypeVar("_T")
+_CONTROL_CHARACTER_PATTERN = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
+_COLUMN_GAP = "  "
+_MIN_COLUMN_CHARS = 4
 
 
 class OutputError(Exception):
@@ -31,12 +29,8 @@ class OutputError(Exception):
 
 
 class Format(StrEnum):
-    """The format of results."""
-
     PRETTY = "pretty"
-    """For people: fitted to the terminal, in colour."""
     TABULAR = "tabular"
-    """A header line and tab-separated values."""
     JSON = "json"
     YAML = "yaml"
 
@@ -47,17 +41,17 @@ class Format(StrEnum):
 
 
 class Column:
-    """A column of pretty output. Columns of rank 0 are always shown. Others are left out if they are empty, and if the
-    terminal is too narrow, the highest rank first.
+    """A column of a table in the `pretty` format.
 
-    `style` is the name of a style, or a function that returns it for a text. `whole` columns are never shortened. Those
-    with a `least` width are shortened to it before others are left out.
-    """
+    `value` is a row's key for a text or a list, or a function of the row. `style` is the name of a style, or a
+    function of the cell's text. A column with a `drop_rank` is left out if it is empty or space is short, the highest
+    rank first. Columns with a `min_width` shrink to it before any column is left out."""
 
+    # This is no dataclass, because importing `dataclasses` would slow down every command.
     def __init__(
         self,
         title: str,
-        text: Callable[[Any], str],
+        value: str | Callable[[Any], str],
         rank: int = 0,
         style: str | Callable[[str], str] = "",
         right: bool = False,
@@ -65,16 +59,20 @@ class Column:
         least: int = 0,
     ) -> None:
         self.title = title
-        self.text = text
+        self.value = value
         self.rank = rank
         self.style = style
         self.right = right
         self.whole = whole
         self.least = least
 
+    def get_text(self, row: Any) -> str:
+        value: str | list[str] = row[self.value] if isinstance(self.value, str) else self.value(row)
+        return ", ".join(value) if isinstance(value, list) else value
+
 
 class Field(NamedTuple):
-    """A line in the pretty output of one object. Left out if the text is empty."""
+    """A labelled line in the pretty output of one object. It is left out if its text is empty."""
 
     title: str
     text: str
@@ -88,7 +86,7 @@ class Listing(NamedTuple):
     keys: tuple[str, ...]
 
 
-_STYLES = {
+_STYLES_BY_STATE = {
     **dict.fromkeys(("success", "alive", "created", "finished", "sent"), "green"),
     **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable"), "red"),
     **dict.fromkeys(("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held"), "yellow"),
@@ -103,14 +101,14 @@ _STYLES = {
 
 def state_style(text: str) -> str:
     """Return the style of a state, by its first word."""
-    return _STYLES.get(text.partition(" ")[0], "")
+    return _STYLES_BY_STATE.get(text.partition(" ")[0], "")
 
 
 def plain(text: str) -> str:
     """Escape control and text-direction characters, so that a value from outside fits on one line of a terminal."""
     if text.isprintable():
         return text
-    return re.sub(_CONTROL, lambda match: match[0].encode("unicode_escape").decode(), text)
+    return re.sub(_CONTROL_CHARACTER_PATTERN, lambda match: match[0].encode("unicode_escape").decode(), text)
 
 
 def cell(value: object) -> str:
@@ -125,8 +123,18 @@ def pairs(values: Mapping[str, object] | None) -> str:
     return ", ".join(f"{key}={value}" for key, value in (values or {}).items())
 
 
+def join_first(names: Sequence[str], limit: int) -> str:
+    """Join at most `limit` names, and count the rest: `a, b and 3 more`."""
+    rest = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + rest
+
+
+def pluralize(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
 @contextmanager
-def _writing() -> Generator[None]:
+def _translate_write_errors() -> Generator[None]:
     try:
         yield
     except OSError as error:
@@ -141,7 +149,7 @@ class Output:
         self.terminal = Terminal()
 
     def rows(self, rows: Iterable[Mapping[str, Any]], listing: Listing, empty: str) -> None:
-        """Print a list of objects, or `empty` if pretty output has none. Tabular output is printed as rows arrive."""
+        """Print a list of objects. The pretty format prints the message `empty` instead of an empty table."""
         if self.form is Format.TABULAR:
             self.line("\t".join(listing.keys))
             for row in rows:
@@ -149,12 +157,12 @@ class Output:
         elif self.form.structured:
             self.data(list(rows))
         elif listed := list(rows):
-            self._show(self.table(listed, listing.columns))
+            self._print_or_page(self.table(listed, listing.columns))
         else:
             self.line(empty)
 
     def fields(self, data: Mapping[str, Any], fields: Sequence[Field]) -> None:
-        """Print one object. `fields` are for pretty output."""
+        """Print one object: `fields` in the pretty format, and `data` in all other formats."""
         if self.form.structured:
             self.data(data)
         elif self.form is Format.TABULAR:
@@ -162,21 +170,31 @@ class Output:
                 self.line(f"{key}\t{cell(value)}")
         else:
             filled = [field for field in fields if field.text]
-            margin = max(len(field.title) for field in filled) + len(_GAP)
+            margin = max(len(field.title) for field in filled) + len(_COLUMN_GAP)
             for title, text, style in filled:
                 head = self.styled(title, "bold") + " " * (margin - len(title))
                 for line in map(plain, text.split("\n")):
-                    for part in wrapped(line, max(self.terminal.size[0] - margin, _MIN_WIDTH)):
+                    for part in wrapped(line, max(self.terminal.size[0] - margin, _MIN_COLUMN_CHARS)):
                         self.line(f"{head}{self.styled(part, style)}".rstrip())
                         head = " " * margin
 
     def done(self, data: object, message: str) -> None:
-        """Print the result of a change: the objects for programs, the message for people."""
+        """Print the result of a change: `data` in JSON and YAML, and `message` in the other formats."""
         if self.form.structured:
             self.data(data)
         else:
             for line in message.splitlines():
                 self.line(plain(line))
+
+    def print_each(self, results: Iterable[_T], describe: Callable[[_T], str]) -> list[_T]:
+        """Print and return the results of several changes, which are made as `results` is iterated."""
+        completed: list[_T] = []
+        try:
+            completed.extend(results)
+        finally:
+            # If one change fails, the user must still learn which ones were made before it.
+            self.done(completed, "\n".join(map(describe, completed)))
+        return completed
 
     def data(self, data: object) -> None:
         """Print an object or a list as JSON or YAML."""
@@ -192,8 +210,7 @@ class Output:
         self.write(f"{self.styled(text, style)}\n")
 
     def write(self, text: str) -> None:
-        """Print a text as it is."""
-        with _writing():
+        with _translate_write_errors():
             sys.stdout.write(text)
 
     def write_utf8(self, text: str) -> None:
@@ -201,13 +218,13 @@ class Output:
         self.write_bytes(text.encode(errors="backslashreplace"))
 
     def write_bytes(self, data: bytes) -> None:
-        """Print bytes as they are."""
+        # The bytes bypass the text layer, and would otherwise overtake the text that it has buffered.
         self.flush()
-        with _writing():
+        with _translate_write_errors():
             sys.stdout.buffer.write(data)
 
     def flush(self) -> None:
-        with _writing():
+        with _translate_write_errors():
             sys.stdout.flush()
 
     def styled(self, text: str, style: str) -> str:
@@ -216,28 +233,28 @@ class Output:
 
     def table(self, rows: Sequence[Any], columns: Sequence[Column]) -> list[str]:
         """Return the lines of a table: a header and the rows, with as many columns as fit."""
-        cells = {column: [plain(column.text(row)) for row in rows] for column in columns}
-        fitted = fit(
+        cells = {column: [plain(column.get_text(row)) for row in rows] for column in columns}
+        widths = fit(
             {column: texts for column, texts in cells.items() if not column.rank or any(texts)}, self.terminal.size[0]
         )
-        lines = [_line([self._cell(column.title, size, column, "bold") for column, size in fitted.items()])]
-        for row in zip(*(cells[column] for column in fitted), strict=True):
-            line = _line(
-                [
-                    self._cell(text, size, column, column.style(text) if callable(column.style) else column.style)
-                    for text, (column, size) in zip(row, fitted.items(), strict=True)
-                ]
-            )
-            lines.append(line)
+        lines = [
+            _join_cells([self._render_cell(column.title, size, column, "bold") for column, size in widths.items()])
+        ]
+        for row in zip(*(cells[column] for column in widths), strict=True):
+            rendered: list[str] = []
+            for text, (column, size) in zip(row, widths.items(), strict=True):
+                style = column.style(text) if callable(column.style) else column.style
+                rendered.append(self._render_cell(text, size, column, style))
+            lines.append(_join_cells(rendered))
         return lines
 
-    def _show(self, lines: Sequence[str]) -> None:
+    def _print_or_page(self, lines: Sequence[str]) -> None:
         """Print lines, through a pager if they don't fit on the terminal."""
         text = "".join(f"{line}\n" for line in lines)
         if not (sys.stdout.isatty() and len(lines) >= self.terminal.size[1] and page(text)):
             self.write(text)
 
-    def _cell(self, text: str, size: int, column: Column, style: str) -> str:
+    def _render_cell(self, text: str, size: int, column: Column, style: str) -> str:
         """Shorten or pad a text to the width of its column."""
         length = width(text)
         if length > size:
@@ -246,13 +263,12 @@ class Output:
         return space + self.styled(text, style) if column.right else self.styled(text, style) + space
 
 
-def _line(cells: Sequence[str]) -> str:
-    return _GAP.join(cells).rstrip()
+def _join_cells(cells: Sequence[str]) -> str:
+    return _COLUMN_GAP.join(cells).rstrip()
 
 
 def page(text: str) -> bool:
-    """Show a text in the pager that PAGER names (default: less; empty or `cat` means none). Returns whether there is
-    one."""
+    """Show a text in $PAGER, by default `less`. Return False, and print nothing, if there is no pager."""
     import shlex
     import shutil
     import subprocess
@@ -262,7 +278,7 @@ def page(text: str) -> bool:
         return False
     # Keep colours, cut long lines, and exit if everything fits.
     environment = {"LESS": "FRSX", **os.environ}
-    with _writing():
+    with _translate_write_errors():
         sys.stdout.flush()
     with subprocess.Popen(command, stdin=subprocess.PIPE, env=environment) as pager:
         with suppress(BrokenPipeError):  # the user left the pager before the end
@@ -276,17 +292,22 @@ def page(text: str) -> bool:
 
 
 def fit(cells: Mapping[Column, Sequence[str]], size: int) -> dict[Column, int]:
-    """Return the columns that fit into `size`, with their widths. If it suffices, shortens those that have a `least`
-    width, else leaves out the highest ranks. What is left is shortened, the widest first."""
-    shown = {column: max(map(width, (column.title, *texts))) for column, texts in cells.items()}
+    """Choose the columns that fit into `size` characters, and return their widths. Columns are dropped, the highest
+    rank first, until shrinking can make the rest fit. Then the widest columns are shrunk."""
+    widths = {column: max(map(width, (column.title, *texts))) for column, texts in cells.items()}
     while True:
-        excess = sum(shown.values()) + len(_GAP) * (len(shown) - 1) - size
-        worst = max(column.rank for column in shown)
-        least = {column: column.least or _MIN_WIDTH for column in shown if column.least or not (worst or column.whole)}
-        if not worst or excess <= sum(max(shown[column] - fewest, 0) for column, fewest in least.items()):
+        excess = sum(widths.values()) + len(_COLUMN_GAP) * (len(widths) - 1) - size
+        highest_rank = max(column.rank for column in widths)
+        # Columns without `min_width` only shrink once nothing is left to drop.
+        minimums = {
+            column: column.least or _MIN_COLUMN_CHARS
+            for column in widths
+            if column.least or not (highest_rank or column.whole)
+        }
+        if not highest_rank or excess <= sum(max(widths[column] - minimum, 0) for column, minimum in minimums.items()):
             break
-        shown = {column: taken for column, taken in shown.items() if column.rank < worst}
-    while excess > 0 and (wide := [column for column, fewest in least.items() if shown[column] > fewest]):
-        shown[max(wide, key=lambda column: shown[column])] -= 1
+        widths = {column: chars for column, chars in widths.items() if column.rank < highest_rank}
+    while excess > 0 and (shrinkable := [column for column, minimum in minimums.items() if widths[column] > minimum]):
+        widths[max(shrinkable, key=lambda column: widths[column])] -= 1
         excess -= 1
-    return shown
+    return widths

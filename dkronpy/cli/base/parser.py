@@ -1,32 +1,30 @@
-"""Helpers to declare commands, their common options and the types of their arguments."""
+"""Extends argparse with the helpers by which all `dkron` commands declare themselves and their options."""
 
 from __future__ import annotations
 
 import argparse
 import textwrap
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Format, Output
 from dkronpy.cli.base.terminal import parse_when
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
-
-    from dkronpy.cli.base.context import Context
-
-    Subcommands: TypeAlias = "argparse._SubParsersAction[Parser]"
-    Run = Callable[[Context, argparse.Namespace], int]
+_T = TypeVar("_T")
+Subcommands: TypeAlias = "argparse._SubParsersAction[Parser]"
+Run: TypeAlias = "Callable[[Context, argparse.Namespace], int | None]"
+"""The function that carries out a command. It returns an exit code, or None for success."""
 
 
-def _untranslated(text: str | None) -> str | None:
+def _skip_translation(text: str | None) -> str | None:
     return text
 
 
-vars(argparse)["_"] = _untranslated
-"""Python has no translations of argparse's texts, but looks for them 350 times while it builds the parser."""
+# Replace argparse's gettext function, which would search 350 times for translations that Python doesn't ship.
+vars(argparse)["_"] = _skip_translation
 EXITS: Final = """exit codes:
   0  success
   1  the server rejected the request, or failed
@@ -35,7 +33,7 @@ EXITS: Final = """exit codes:
   4  no server answers, or the cluster has no leader or store
   5  job run, job trigger with --wait or --follow: the run did not succeed;
      with --follow, a command that failed gives its own exit code"""
-_ELSEWHERE: Final = {
+_DKRON_PRO_COMMAND_HINTS: Final = {
     "dkron acl": """roles and tokens take its place (docs/security.md):
   acl policy apply              dkron import acl FILE, or dkron role create
   acl policy list|info|delete   dkron role list|show|delete
@@ -43,27 +41,27 @@ _ELSEWHERE: Final = {
   acl token list|info           dkron token list
   acl bootstrap                 dkron agent --http-token-file FILE, with a write token in it""",
 }
-"""What to use instead of Dkron Pro's commands."""
+"""Advice for users who type a command that only Dkron Pro, the commercial edition of Dkron, has."""
 
 
 class Parser(argparse.ArgumentParser):
-    """Takes the options of a command in any place among its arguments, lists commands in sections, and suggests what a
-    misspelt word could mean. Errors show the usage of the command that they are about."""
+    """An argument parser that accepts options between positional arguments, lists subcommands in sections, and suggests
+    corrections for typos. An error shows the usage of the subcommand that it concerns."""
 
     commands: Subcommands | None = None
     described: Callable[[], Parser] | None = None
-    """Returns a parser that has the options of the command, if this one takes them unparsed."""
+    """For a command that takes its arguments unparsed: builds a parser that describes them for help and completion."""
     sections: Mapping[str, Iterable[str]] | None = None
-    """The names of the subcommands by the title above them in the help; None for a single section."""
-    _mixed = False
-    """Whether `parse_known_intermixed_args` is at work, which calls `parse_known_args` twice."""
+    """The names of the subcommands under each heading of the help; None for a single section."""
+    _is_intermixing = False
+    """Prevents endless recursion: `parse_known_intermixed_args` itself calls `parse_known_args`."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self.set_defaults(parser=self)  # the result has the parser of its command
+        self.set_defaults(parser=self)  # tells the caller which subcommand was chosen
 
     def print_help(self, file: object = None) -> None:
-        """Raises OutputError."""
+        """Print the help. Raises StdoutError if it can't be written."""
         output = Output(Format.PRETTY)
         output.write(self.format_help())
         output.flush()
@@ -71,23 +69,25 @@ class Parser(argparse.ArgumentParser):
     def parse_args(  # pyrefly: ignore
         self, args: Sequence[str] | None = None, namespace: argparse.Namespace | None = None
     ) -> argparse.Namespace:
-        parsed, left = self.parse_known_args(args, namespace)
-        if left:
-            parsed.parser.error(parsed.parser.unknown(left[0]))
+        parsed, unparsed = self.parse_known_args(args, namespace)
+        if unparsed:
+            command: Parser = parsed.parser
+            command.error(command.unknown(unparsed[0]))
         return parsed
 
     def parse_known_args(  # pyrefly: ignore
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[argparse.Namespace, list[str]]:
-        parsed, left = super().parse_known_args(args, namespace)
-        ordered = any(action.nargs in (argparse.PARSER, argparse.REMAINDER) for action in self._actions)
-        if not left or ordered or self._mixed:
-            return parsed, left
-        self._mixed = True
+        parsed, unparsed = super().parse_known_args(args, namespace)
+        # argparse can't intermix options with subcommands or with a remainder.
+        order_matters = any(action.nargs in (argparse.PARSER, argparse.REMAINDER) for action in self._actions)
+        if not unparsed or order_matters or self._is_intermixing:
+            return parsed, unparsed
+        self._is_intermixing = True
         try:
             return self.parse_known_intermixed_args(args, namespace)
         finally:
-            self._mixed = False
+            self._is_intermixing = False
 
     def format_help(self) -> str:
         formatter = self._get_formatter()
@@ -112,39 +112,40 @@ class Parser(argparse.ArgumentParser):
         super()._check_value(action, value)
 
     def unknown(self, word: str) -> str:
-        """Say that a word is not known here, and what it could mean."""
+        """Return the error message for an unknown option or command, with a suggestion if there is a similar one."""
         from difflib import get_close_matches
 
         if word.startswith("-"):
             name = word.partition("=")[0]
-            close = get_close_matches(name, self._option_string_actions, 1)
-            return f"unknown option {name}" + (f": did you mean {close[0]}?" if close else "")
+            similar = get_close_matches(name, self._option_string_actions, 1)
+            return f"unknown option {name}" + (f": did you mean {similar[0]}?" if similar else "")
         if self.commands is None:
             return f"unexpected argument {word!r}"
-        if instead := _ELSEWHERE.get(f"{self.prog} {word}"):
+        if instead := _DKRON_PRO_COMMAND_HINTS.get(f"{self.prog} {word}"):
             return f"unknown command {word!r}: {instead}"
         known = self.commands.choices
-        below = [parser for parser in known.values() if parser.commands and word in parser.commands.choices]
-        meant = [f"{parser.prog} {word}" for parser in below] or [
+        parents_of_word = [parser for parser in known.values() if parser.commands and word in parser.commands.choices]
+        suggestions = [f"{parser.prog} {word}" for parser in parents_of_word] or [
             known[name].prog for name in get_close_matches(word, known, 1)
         ]
-        return f"unknown command {word!r}: " + (f"did you mean `{meant[0]}`?" if meant else f"see {self.prog} --help")
+        hint = f"did you mean `{suggestions[0]}`?" if suggestions else f"see {self.prog} --help"
+        return f"unknown command {word!r}: {hint}"
 
 
 def make_parser(
     prog: str,
-    about: str,
-    more: str = "",
+    summary: str,
+    details: str = "",
     examples: Sequence[str] = (),
     parents: Sequence[argparse.ArgumentParser] = (),
 ) -> Parser:
     """Return a parser for a command that is not added with `add_command`."""
-    return Parser(prog=prog, parents=parents, **_settings(about, more, examples))
+    return Parser(prog=prog, parents=parents, **_build_parser_settings(summary, details, examples))
 
 
-def _settings(about: str, more: str, examples: Sequence[str]) -> dict[str, Any]:
+def _build_parser_settings(summary: str, details: str, examples: Sequence[str]) -> dict[str, Any]:
     """Return argparse's settings for a command: its help, and no abbreviated options."""
-    lines = [f"{about[:1].upper()}{about[1:]}.", *([""] if more else []), *more.splitlines()]
+    lines = [f"{summary[:1].upper()}{summary[1:]}.", *([""] if details else []), *details.splitlines()]
     return {
         "description": "\n".join(textwrap.fill(line, 80) if len(line) > 80 else line for line in lines),
         "epilog": "\n  ".join(["examples:", *examples]) if examples else None,
@@ -155,19 +156,19 @@ def _settings(about: str, more: str, examples: Sequence[str]) -> dict[str, Any]:
 
 @cache
 def global_options() -> Parser:
-    """Return the options that can be given before or after the command. They have no defaults, so one place does not
-    override the other."""
+    """Return the options that are allowed both before and after the command. They have no defaults, because a
+    subcommand's default would overwrite a value that was given before it."""
     options = Parser(add_help=False, argument_default=argparse.SUPPRESS, allow_abbrev=False)
     group = options.add_argument_group("global options")
     group.add_argument(
         "--api", metavar="URL", help="the server's address (default: $DKRON_API_URL, or http://127.0.0.1:8080)"
     )
-    for option, about, variable in (
+    for option, summary, variable in (
         ("--ca-file", "the CA to trust for https", "DKRON_API_CA_FILE, or the system's"),
         ("--cert-file", "your certificate, if the server wants one", "DKRON_API_CERT_FILE"),
         ("--key-file", "its private key, unless it is in the same file", "DKRON_API_KEY_FILE"),
     ):
-        group.add_argument(option, metavar="FILE", help=f"{about} (default: ${variable})")
+        group.add_argument(option, metavar="FILE", help=f"{summary} (default: ${variable})")
     group.add_argument(
         "--format",
         choices=[form.value for form in Format],
@@ -179,59 +180,73 @@ def global_options() -> Parser:
 def add_group(
     commands: Subcommands,
     name: str,
-    about: str,
+    summary: str,
     *,
     aliases: Sequence[str] = (),
     sections: Mapping[str, Iterable[str]] | None = None,
 ) -> Subcommands:
     """Add a command that only has subcommands, such as `dkron job`."""
     group = commands.add_parser(
-        name, aliases=aliases, help=about, parents=[global_options()], **_settings(about, "", ())
+        name, aliases=aliases, help=summary, parents=[global_options()], **_build_parser_settings(summary, "", ())
     )
     group.sections = sections
     return add_subcommands(group)
 
 
-def print_help(_context: Context, arguments: argparse.Namespace) -> int:
+def print_help(_context: Context, arguments: argparse.Namespace) -> None:
     arguments.parser.print_help()
-    return Exit.OK
 
 
 def add_subcommands(parser: Parser) -> Subcommands:
-    """Return the subcommands of a command. Without one, it prints its help."""
+    """Let a command have subcommands, and return their container. Called without one, the command prints its help."""
     parser.set_defaults(run=print_help)
     parser.commands = parser.add_subparsers(metavar="COMMAND", prog=parser.prog)
     return parser.commands
 
 
 def add_command(
-    commands: Subcommands, name: str, run: Run, about: str, *, more: str = "", examples: Sequence[str] = ()
+    commands: Subcommands, name: str, run: Run, summary: str, *, more: str = "", examples: Sequence[str] = ()
 ) -> argparse.ArgumentParser:
-    """Add a command. `about` is its summary in lists of commands; its own help continues with `more`."""
-    command = commands.add_parser(name, help=about, parents=[global_options()], **_settings(about, more, examples))
+    """Add a command. `summary` appears in lists of commands, and the command's own help continues with `details`."""
+    command = commands.add_parser(
+        name, help=summary, parents=[global_options()], **_build_parser_settings(summary, more, examples)
+    )
     command.set_defaults(run=run)
     return command
 
 
-def add_pairs(command: argparse._ActionsContainer, option: str, about: str, metavar: str = "KEY=VALUE") -> None:
+def add_repeatable(command: argparse._ActionsContainer, option: str, metavar: str, help: str, **settings: Any) -> None:
+    """Add an option that can be given several times. `settings` go to `add_argument`."""
+    command.add_argument(option, metavar=metavar, action="append", help=f"{help}; repeatable", **settings)
+
+
+def add_pairs(command: argparse._ActionsContainer, option: str, help: str, metavar: str = "KEY=VALUE") -> None:
     """Add a repeatable option that takes a key and a value."""
-    command.add_argument(option, metavar=metavar, type=pair, action="append", default=[], help=f"{about}; repeatable")
+    add_repeatable(command, option, metavar, help, type=pair, default=[])
 
 
 def add_escalation(command: argparse._ActionsContainer) -> None:
-    """Add the options that say who is told next."""
-    command.add_argument(
-        "--escalate-to", action="append", metavar="CHANNEL", help="who is told if nobody takes a failure; repeatable"
-    )
+    """Add the options that say which channels are notified if nobody acknowledges a failure."""
+    add_repeatable(command, "--escalate-to", "CHANNEL", "who is told if nobody takes a failure")
     command.add_argument("--escalate-after", metavar="DURATION", help="how long after the message (default: 30m)")
 
 
+def argument_type(parse: Callable[[str], _T]) -> Callable[[str], _T]:
+    """Decorate a parsing function, so that argparse prints the message of its ValueError instead of a generic one."""
+
+    def parse_argument(text: str) -> _T:
+        try:
+            return parse(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from error
+
+    return parse_argument
+
+
+@argument_type
 def when(text: str) -> str:
-    """Parse a time argument."""
-    try:
-        return parse_when(text, datetime.now(UTC))
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from error
+    """Convert a time such as `2026-11-21T07:30`, `2h` (ago) or `+2h` to RFC 3339."""
+    return parse_when(text, datetime.now(UTC))
 
 
 def pair(text: str) -> tuple[str, str]:

@@ -1,4 +1,4 @@
-"""Makes the standard streams usable, however the caller has left them."""
+"""Prepares the standard streams at the start of `dkron`, which may inherit them closed or unwritable."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
 
-class _Messages(io.FileIO):
-    """Standard error. If it can't be written, there is nowhere to say so, and the command goes on."""
+class _BestEffortStderr(io.FileIO):
+    """Standard error that ignores write errors, because there is nowhere left to report them."""
 
     def write(self, data: ReadableBuffer, /) -> int:
         try:
@@ -22,21 +22,22 @@ class _Messages(io.FileIO):
 
 
 def prepare_streams() -> None:
-    """Open closed streams on /dev/null, so that no socket or file gets their numbers. Escape what the locale's encoding
-    lacks."""
+    """Reopen closed standard streams on /dev/null, so that no socket or file gets their descriptors. Make the output
+    streams escape the characters that the locale can't encode."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
-            lowest = os.open(os.devnull, os.O_RDWR)
-            os.set_inheritable(lowest, True)
-            setattr(sys, name, open(lowest, mode, encoding="utf-8", closefd=False))  # noqa: SIM115
-    if (errors := sys.__stderr__) is not None and errors is sys.stderr:
-        raw = io.BufferedWriter(_Messages(errors.fileno(), "w", closefd=False))
-        sys.stderr = io.TextIOWrapper(raw, errors.encoding, line_buffering=True)
+            # `open` returns the lowest free descriptor, which in this order is that of the closed stream.
+            descriptor = os.open(os.devnull, os.O_RDWR)
+            os.set_inheritable(descriptor, True)
+            setattr(sys, name, open(descriptor, mode, encoding="utf-8", closefd=False))  # noqa: SIM115
+    if (stderr := sys.__stderr__) is not None and stderr is sys.stderr:
+        raw = io.BufferedWriter(_BestEffortStderr(stderr.fileno(), "w", closefd=False))
+        sys.stderr = io.TextIOWrapper(raw, stderr.encoding, line_buffering=True)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")
 
 
 def discard_output() -> None:
-    """Discard what standard output could not take, or the interpreter fails on it again at exit."""
+    """Redirect standard output to /dev/null after a write error, so that Python's flush at exit doesn't fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -1,4 +1,4 @@
-"""Writing for people: the terminal, a progress line, and times."""
+"""Formats the human-readable output of `dkron` commands: colours, text widths, a progress line, and times."""
 
 from __future__ import annotations
 
@@ -16,18 +16,16 @@ from dkronpy.core.values.units import parse_period, show_span
 
 # ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
 
-_UNLIMITED = 200
-"""The width if there is no terminal."""
-_SIZE = (80, 25)
-"""The size if the terminal doesn't report one."""
+_COLUMNS_WITHOUT_TERMINAL = 200
+_FALLBACK_SIZE = (80, 25)
+"""The columns and lines to assume if the terminal doesn't report its size."""
 _COLOURS = ("red", "green", "yellow", "blue", "magenta", "cyan")
-_CODES = {
+_ANSI_STYLE_CODES = {
     "bold": 1,
     "dim": 2,
     **{name: 31 + number for number, name in enumerate(_COLOURS)},
     **{f"bright_{name}": 91 + number for number, name in enumerate(_COLOURS)},
 }
-"""The parameters of the escape sequences."""
 
 
 class Terminal:
@@ -35,11 +33,11 @@ class Terminal:
 
     @property
     def size(self) -> tuple[int, int]:
-        """Columns and lines."""
-        measured = os.get_terminal_size(sys.stdout.fileno()) if sys.stdout.isatty() else (_UNLIMITED, 0)
-        given = (os.environ.get(name, "") for name in ("COLUMNS", "LINES"))
-        columns, lines = (int(text) if text.isdecimal() else 0 for text in given)
-        return columns or measured[0] or _SIZE[0], lines or measured[1] or _SIZE[1]
+        """The terminal's size as (columns, lines)."""
+        measured = os.get_terminal_size(sys.stdout.fileno()) if sys.stdout.isatty() else (_COLUMNS_WITHOUT_TERMINAL, 0)
+        overrides = (os.environ.get(name, "") for name in ("COLUMNS", "LINES"))
+        columns, lines = (int(text) if text.isdecimal() else 0 for text in overrides)
+        return columns or measured[0] or _FALLBACK_SIZE[0], lines or measured[1] or _FALLBACK_SIZE[1]
 
     @cached_property
     def colours(self) -> bool:
@@ -51,17 +49,17 @@ class Terminal:
 
     def styled(self, text: str, style: str) -> str:
         """Apply a style if the terminal has colours."""
-        return f"\x1b[{_CODES[style]}m{text}\x1b[0m" if style and text and self.colours else text
+        return f"\x1b[{_ANSI_STYLE_CODES[style]}m{text}\x1b[0m" if style and text and self.colours else text
 
 
 def width(text: str) -> int:
     """Return how many columns a text takes."""
-    return len(text) if text.isascii() else sum(map(_columns, text))
+    return len(text) if text.isascii() else sum(map(_measure_character, text))
 
 
 def shortened(text: str, size: int) -> str:
     """Return the start of a text and an ellipsis, in exactly `size` columns."""
-    start = text[: _fitting(text, size - 1)]
+    start = text[: _count_fitting_characters(text, size - 1)]
     return f"{start}…{' ' * (size - 1 - width(start))}"
 
 
@@ -69,7 +67,7 @@ def wrapped(text: str, size: int) -> list[str]:
     """Break a line of text into lines of at most `size` columns, between words if possible."""
     lines: list[str] = []
     while width(text) > size:
-        end = max(_fitting(text, size), 1)
+        end = max(_count_fitting_characters(text, size), 1)
         blank = text.rfind(" ", 0, end + 1)
         if text[: max(blank, 0)].strip():
             end = blank
@@ -78,18 +76,18 @@ def wrapped(text: str, size: int) -> list[str]:
     return [*lines, text]
 
 
-def _fitting(text: str, size: int) -> int:
+def _count_fitting_characters(text: str, size: int) -> int:
     """Return how many characters of a text fit into `size` columns."""
     if text.isascii():
         return min(len(text), size)
-    for number, taken in enumerate(accumulate(map(_columns, text))):
-        if taken > size:
+    for number, used_columns in enumerate(accumulate(map(_measure_character, text))):
+        if used_columns > size:
             return number
     return len(text)
 
 
-def _columns(character: str) -> int:
-    """Return how many columns a character takes. Those that combine with another one take none."""
+def _measure_character(character: str) -> int:
+    """Return how many columns a character takes. Combining and formatting characters take none."""
     if unicodedata.category(character) in ("Mn", "Me", "Cf"):
         return 0
     return 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
@@ -97,8 +95,7 @@ def _columns(character: str) -> int:
 
 # ---- A progress line on standard error, shown only on a terminal.
 
-_INTERVAL: Final = 0.2
-"""Seconds between two updates."""
+_PROGRESS_INTERVAL_SECONDS: Final = 0.2
 
 
 T = TypeVar("T")
@@ -109,7 +106,7 @@ class Progress:
 
     def __init__(self, label: str) -> None:
         self._label = label
-        self._shown = 0.0
+        self._last_update_seconds = 0.0
         self._width = 0
         self._counted = 0
 
@@ -120,12 +117,12 @@ class Progress:
         self._show("")
 
     def update(self, done: int, total: int | None = None) -> None:
-        if sys.stderr.isatty() and time.monotonic() - self._shown >= _INTERVAL:
-            self._shown = time.monotonic()
+        if sys.stderr.isatty() and time.monotonic() - self._last_update_seconds >= _PROGRESS_INTERVAL_SECONDS:
+            self._last_update_seconds = time.monotonic()
             self._show(f"{self._label} {done}" + (f"/{total}" if total is not None else ""))
 
     def count(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
-        """Yield the items, and show how many this line has counted, also in earlier calls."""
+        """Yield the items, and advance the counter for each. The count continues across calls."""
         for item in items:
             yield item
             self._counted += 1
@@ -144,23 +141,23 @@ WHEN = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ah
 
 
 def parse_when(text: str, now: datetime) -> str:
-    """Parse a time in one of the forms of `WHEN`, and return it as RFC 3339 in UTC. Raises ValueError."""
-    written = text.strip()
+    """Parse a time in one of the forms of `TIME_FORMATS_HELP`, and return it as RFC 3339 in UTC. Raises ValueError."""
+    stripped = text.strip()
     try:
-        if written == "now":
+        if stripped == "now":
             time = now
-        elif written[:1] == "+":
-            time = now + _span(written[1:])
-        elif written[4:5] == "-":
-            time = datetime.fromisoformat(written)
+        elif stripped[:1] == "+":
+            time = now + _parse_timedelta(stripped[1:])
+        elif stripped[4:5] == "-":  # begins with a year
+            time = datetime.fromisoformat(stripped)
         else:
-            time = now - _span(written.removeprefix("-"))
+            time = now - _parse_timedelta(stripped.removeprefix("-"))
         return time.astimezone(UTC).isoformat().replace("+00:00", "Z")
     except (ValueError, OverflowError) as error:
         raise ValueError(f"{text!r} is not a time: write {WHEN}") from error
 
 
-def _span(text: str) -> timedelta:
+def _parse_timedelta(text: str) -> timedelta:
     return timedelta(microseconds=parse_period(text) // 1000)
 
 
@@ -179,6 +176,11 @@ def show_relative(text: str | None, now: datetime) -> str:
     return f"in {show_span(seconds)}" if seconds > 0 else f"{show_span(-seconds)} ago"
 
 
+def format_moment(text: str | None, now: datetime) -> str:
+    """Format an RFC 3339 time in both ways: `2026-11-21 15:00:00 (in 2h)`; empty for none."""
+    return f"{show_time(text)} ({show_relative(text, now)})" if text else ""
+
+
 def show_elapsed(start: str | None, end: str | None, now: datetime) -> str:
     """Format how long something took, or has taken so far."""
     if not start:
@@ -188,7 +190,7 @@ def show_elapsed(start: str | None, end: str | None, now: datetime) -> str:
 
 
 def show_blackout(blackout: dict[str, str]) -> str:
-    """Format a period in which nothing happens."""
+    """Format a period without runs or notifications. It either recurs by a schedule, or has a start and an end."""
     if blackout.get("schedule"):
         zone = f" ({blackout['timezone']})" if blackout.get("timezone") else ""
         return f"{blackout['schedule']} for {blackout.get('duration')}{zone}"
@@ -196,5 +198,5 @@ def show_blackout(blackout: dict[str, str]) -> str:
 
 
 def show_escalation(escalation: dict[str, Any] | None) -> str:
-    """Format who is told next; empty if nobody is."""
+    """Say which channels are notified if nobody acknowledges a failure; empty without an escalation."""
     return f"to {', '.join(escalation['to'])} if nobody takes it within {escalation['after']}" if escalation else ""

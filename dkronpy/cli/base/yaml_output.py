@@ -1,4 +1,4 @@
-"""Writes YAML."""
+"""Writes the YAML output of `dkron` commands. It is a module of its own, because PyYAML is slow to import."""
 
 from __future__ import annotations
 
@@ -23,12 +23,17 @@ class _BlockDumper(_Dumper):
     """Writes texts of several lines as literal blocks."""
 
 
-def _write_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
-    style = "|" if "\n" in text else '"' if text.strip(UNSEEN) != text else None
+def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
+    style = None
+    if "\n" in text:
+        style = "|"
+    elif text.strip(UNSEEN) != text:
+        style = '"'  # quotes protect invisible characters at either end
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
 
-_BlockDumper.add_representer(str, _write_text)
-_BlockDumper.add_multi_representer(StrEnum, lambda dumper, choice: _write_text(dumper, choice.value))
-for _kind, _pattern, _first in RESOLVERS:  # so that the dumper knows which texts to quote
+_BlockDumper.add_representer(str, _represent_text)
+_BlockDumper.add_multi_representer(StrEnum, lambda dumper, choice: _represent_text(dumper, choice.value))
+# The dumper must quote every text that dkronpy's YAML reader would take for another type, such as a number.
+for _kind, _pattern, _first in RESOLVERS:
     _BlockDumper.add_implicit_resolver(f"tag:yaml.org,2002:{_kind}", _pattern, _first)

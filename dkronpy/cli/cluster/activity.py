@@ -1,12 +1,14 @@
-"""`dkron activity`: who did or tried what."""
+"""Implements `dkron activity`, which prints the audit log: who changed, or tried to change, what and when."""
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Format, Listing, cell, plain, state_style
-from dkronpy.cli.base.parser import add_command, count, when
+from dkronpy.cli.base.parser import Subcommands, add_command, count, when
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.cli.cluster.activity_export import KEYS, VALUE_KEYS, by_field, csv_lines, json_line
 from dkronpy.cli.runs.logs import looks
@@ -15,17 +17,12 @@ from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import SECOND
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator, Mapping
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Act
 
-_FILTERS: Final = ("since", "until", "by", "from", "action", "kind", "name")
-_LIMIT: Final = 100
-_OVERLAP: Final = 10 * SECOND
-"""How far back (ns) `--follow` asks again, because the servers' clocks differ."""
+_FILTER_OPTIONS: Final = ("since", "until", "by", "from", "action", "kind", "name")
+_DEFAULT_EVENT_LIMIT: Final = 100
+_FOLLOW_OVERLAP_NS: Final = 10 * SECOND
+"""Each request of `--follow` overlaps the previous one by this much, because the servers' clocks differ."""
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -59,43 +56,46 @@ def add_commands(commands: Subcommands) -> None:
         )
     command.add_argument("--name", metavar="NAME", help="only objects with this name")
     command.add_argument("--refused", action="store_true", help="only what was refused")
-    way = command.add_mutually_exclusive_group()
-    way.add_argument("--values", action="store_true", help="show each old and new value on a line, also those of jobs")
-    way.add_argument(
+    mode = command.add_mutually_exclusive_group()
+    mode.add_argument("--values", action="store_true", help="show each old and new value on a line, also those of jobs")
+    mode.add_argument(
         "--export",
         choices=["csv", "jsonl"],
         help="write all acts with their old and new values, as CSV or as one line of JSON each",
     )
-    way.add_argument(
+    mode.add_argument(
         "-f",
         "--follow",
         action="store_true",
         help="show the newest last, and new ones as they come; as JSON, each is one line",
     )
     command.add_argument(
-        "--limit", metavar="N", type=count, help=f"how many; 0 means all (default: {_LIMIT}, or all with --export)"
+        "--limit",
+        metavar="N",
+        type=count,
+        help=f"how many; 0 means all (default: {_DEFAULT_EVENT_LIMIT}, or all with --export)",
     )
 
 
-_ACT = (
-    Column("TIME", lambda act: show_time(act["at"]), whole=True),
-    Column("WHO", lambda act: act["by"], least=10),
-    Column("FROM", lambda act: act.get("from", ""), rank=3),
-    Column("ACTION", lambda act: act["action"] + _times(act), style=state_style, whole=True),
-    Column("WHAT", lambda act: f"{act['kind']} {act['name']}".rstrip(), least=12),
+_EVENT_COLUMNS = (
+    Column("TIME", lambda event: show_time(event["at"]), whole=True),
+    Column("WHO", "by", least=10),
+    Column("FROM", lambda event: event.get("from", ""), rank=3),
+    Column("ACTION", lambda event: event["action"] + _format_repetitions(event), style=state_style, whole=True),
+    Column("WHAT", lambda event: f"{event['kind']} {event['name']}".rstrip(), least=12),
 )
 _LISTING = Listing(
     (
-        *_ACT,
-        Column("DETAIL", lambda act: _summary(act), rank=1, least=10),
-        Column("RUN", lambda act: act["execution"] or act["run_id"], rank=2),
+        *_EVENT_COLUMNS,
+        Column("DETAIL", lambda event: _summarize_event(event), rank=1, least=10),
+        Column("RUN", lambda event: event["execution"] or event["run_id"], rank=2),
     ),
     KEYS,
 )
-_VALUES = Listing(
+_VALUES_LISTING = Listing(
     (
-        *_ACT,
-        Column("FIELD", lambda row: row["field"], whole=True),
+        *_EVENT_COLUMNS,
+        Column("FIELD", "field", whole=True),
         Column("OLD", lambda row: cell(row.get("old"))),
         Column("NEW", lambda row: cell(row.get("new"))),
         Column("DETAIL", lambda row: "" if row["field"] else row["detail"], rank=2, least=12),
@@ -105,86 +105,88 @@ _VALUES = Listing(
 )
 
 
-def _summary(act: Mapping[str, Any]) -> str:
-    """Return an act's detail and its values on one line. The detail of a change only repeats their names."""
-    parts = [f"{field}: {_change(act, **values)}" for field, values in act.get("changes", {}).items()]
-    if act["detail"] and not (parts and (act["action"] == Action.CHANGED or act["kind"] == ObjectKind.TOKEN)):
-        parts.insert(0, act["detail"])
-    return "; ".join(parts) + (" (cut)" if act.get("cut") else "")
+def _summarize_event(event: Mapping[str, Any]) -> str:
+    """Return an audit event's detail text and its changed values on one line."""
+    parts = [f"{field}: {_format_change(event, **values)}" for field, values in event.get("changes", {}).items()]
+    # For changes and for tokens, the detail text would only repeat what the values show.
+    if event["detail"] and not (parts and (event["action"] == Action.CHANGED or event["kind"] == ObjectKind.TOKEN)):
+        parts.insert(0, event["detail"])
+    return "; ".join(parts) + (" (cut)" if event.get("cut") else "")
 
 
-def _change(act: Mapping[str, Any], old: object, new: object) -> str:
-    if act["action"] == Action.CHANGED:
+def _format_change(event: Mapping[str, Any], old: object, new: object) -> str:
+    if event["action"] == Action.CHANGED:
         return f"{cell(old) or 'none'} → {cell(new) or 'none'}"
     return cell(old if new is None else new)
 
 
-def _times(act: Mapping[str, Any]) -> str:
-    return f" ({act['count']} times)" if act.get("count", 1) > 1 else ""
+def _format_repetitions(event: Mapping[str, Any]) -> str:
+    return f" ({event['count']} times)" if event.get("count", 1) > 1 else ""
 
 
-def list_activity(context: Context, arguments: Namespace) -> Exit:
-    query = {name: value for name in _FILTERS if (value := getattr(arguments, name))}
+def list_activity(context: Context, arguments: Namespace) -> None:
+    query = {name: value for name in _FILTER_OPTIONS if (value := getattr(arguments, name))}
     if arguments.refused:
         query["allowed"] = "false"
     if arguments.values or arguments.export:
         query["job_values"] = "true"
-    limit = arguments.limit if arguments.limit is not None else 0 if arguments.export else _LIMIT
+    limit = arguments.limit
+    if limit is None:
+        limit = 0 if arguments.export else _DEFAULT_EVENT_LIMIT
     if arguments.follow:
         _follow(context, query, limit)
-        return Exit.OK
-    acts, output = context.client.activity(query, limit=limit), context.output
+        return
+    events, output = context.client.activity(query, limit=limit), context.output
     if "job_values" in query:
-        acts = _warning_of_old_server(context, acts)
+        events = _warn_if_values_missing(context, events)
     if arguments.export:
-        for line in csv_lines(acts) if arguments.export == "csv" else map(json_line, acts):
+        for line in csv_lines(events) if arguments.export == "csv" else map(json_line, events):
             output.write_utf8(line)
     elif arguments.values and not output.form.structured:
-        output.rows(by_field(acts), _VALUES, "No activity.")
+        output.rows(by_field(events), _VALUES_LISTING, "No activity.")
     else:
-        output.rows(acts, _LISTING, "No activity.")
-    return Exit.OK
+        output.rows(events, _LISTING, "No activity.")
 
 
-def _warning_of_old_server(context: Context, acts: Iterator[Act]) -> Iterator[Act]:
-    for index, act in enumerate(acts):
-        if not index and "changes" not in act:
+def _warn_if_values_missing(context: Context, events: Iterator[Act]) -> Iterator[Act]:
+    for index, event in enumerate(events):
+        if not index and "changes" not in event:
             context.note("dkron: this server's release shows no old and new values: upgrade it, or ask another one")
-        yield act
+        yield event
 
 
 def _follow(context: Context, query: dict[str, str], limit: int) -> None:
-    """Print acts as they come, until interrupted."""
+    """Print new audit events as they are recorded, until interrupted."""
     if context.output.form is Format.TABULAR:
         context.output.line("\t".join(_LISTING.keys))
-    shown = set[str]()
+    printed_ids = set[str]()
 
-    def show(acts: list[Act]) -> None:
-        for act in reversed(acts):
-            if act["id"] not in shown:
-                _print(context, act)
+    def show(events: list[Act]) -> None:
+        for event in reversed(events):
+            if event["id"] not in printed_ids:
+                _print_event(context, event)
         context.output.flush()
-        if acts:
-            shown.clear()
-            shown.update(act["id"] for act in acts)
-            query["since"] = rfc3339(int(acts[0]["id"][:20]) - _OVERLAP)
+        if events:
+            printed_ids.clear()
+            printed_ids.update(event["id"] for event in events)
+            # The first 20 digits of an event's id are its time in nanoseconds.
+            query["since"] = rfc3339(int(events[0]["id"][:20]) - _FOLLOW_OVERLAP_NS)
 
     show(list(context.client.activity(query, limit=limit)))
     query.setdefault("since", context.now.isoformat())
-    for acts in looks(lambda: list(context.client.activity(query))):
-        show(acts)
+    for events in looks(lambda: list(context.client.activity(query))):
+        show(events)
 
 
-def _print(context: Context, act: Mapping[str, Any]) -> None:
-    """Print one act on a line of its own."""
+def _print_event(context: Context, event: Mapping[str, Any]) -> None:
     output = context.output
     match output.form:
         case Format.PRETTY:
-            texts = [column.text(act) for column in _LISTING.columns]
+            texts = [column.get_text(event) for column in _LISTING.columns]
             output.line("  ".join(plain(text) for text in texts if text))
         case Format.TABULAR:
-            output.line("\t".join(cell(act.get(key)) for key in _LISTING.keys))
+            output.line("\t".join(cell(event.get(key)) for key in _LISTING.keys))
         case Format.JSON:
-            output.write_utf8(json_line(act))
+            output.write_utf8(json_line(event))
         case Format.YAML:
-            output.data([act])
+            output.data([event])

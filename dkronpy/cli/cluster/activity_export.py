@@ -1,4 +1,4 @@
-"""`dkron activity --export`: acts with their old and new values, for spreadsheets and other programs."""
+"""Formats audit events, with their old and new values, as CSV or JSON lines for `dkron activity --export`."""
 
 from __future__ import annotations
 
@@ -6,40 +6,39 @@ import csv
 import io
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
 
 from dkronpy.cli.base.output import cell
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-
 KEYS: Final = ("at", "by", "action", "kind", "name", "run_id", "execution", "detail", "from", "allowed", "count")
 VALUE_KEYS: Final = (*KEYS, "field", "old", "new", "cut", "id")
-"""The keys of the rows that `by_field` yields."""
-_FORMULA: Final = re.compile(r"(?:^|(?<=;))(?=[\s\"]*[=+\-@＝＋－＠])")
-"""Where a spreadsheet could see a formula begin. In many languages, it also begins a cell after a semicolon."""
+"""The keys of the rows that `split_by_field` yields."""
+_FORMULA_START_PATTERN: Final = re.compile(r"(?:^|(?<=;))(?=[\s\"]*[=+\-@＝＋－＠])")
+"""Matches where a spreadsheet could see the start of a formula. In many locales, a semicolon also starts a new cell."""
 
 
-def by_field(acts: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
-    """Yield a row for each field that an act has changed, or one for an act without values."""
-    for act in acts:
-        changes: Mapping[str, Any] = act.get("changes") or {"": {}}
+def by_field(events: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+    """Yield a row for each field that an event changed. An event without changed fields yields one row."""
+    for event in events:
+        changes: Mapping[str, Any] = event.get("changes") or {"": {}}
         for field, values in changes.items():
-            yield {**act, "field": field, **values}
+            yield {**event, "field": field, **values}
 
 
-def json_line(act: Mapping[str, Any]) -> str:
-    return json.dumps(act, ensure_ascii=False) + "\n"
+def json_line(event: Mapping[str, Any]) -> str:
+    return json.dumps(event, ensure_ascii=False) + "\n"
 
 
-def csv_lines(acts: Iterable[Mapping[str, Any]]) -> Iterator[str]:
-    """Yield a header, and the rows of `by_field`."""
-    yield _csv_line(VALUE_KEYS)
-    for row in by_field(acts):
-        yield _csv_line(_FORMULA.sub("'", cell(row.get(key))) for key in VALUE_KEYS)
+def csv_lines(events: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a header, and the rows of `split_by_field`."""
+    yield _format_csv_line(VALUE_KEYS)
+    for row in by_field(events):
+        # The values come from users. An apostrophe keeps a spreadsheet from running them as formulas.
+        yield _format_csv_line(_FORMULA_START_PATTERN.sub("'", cell(row.get(key))) for key in VALUE_KEYS)
 
 
-def _csv_line(cells: Iterable[str]) -> str:
+def _format_csv_line(cells: Iterable[str]) -> str:
     line = io.StringIO()
     csv.writer(line).writerow(cells)
     return line.getvalue()

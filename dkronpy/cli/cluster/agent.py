@@ -1,22 +1,18 @@
-"""`dkron agent`: run a node."""
+"""Implements `dkron agent`, which runs the long-lived process of a cluster node."""
 
 from __future__ import annotations
 
 import os
 import signal
-from typing import TYPE_CHECKING, Final
+from argparse import Namespace
+from typing import Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.parser import make_parser
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Parser, Subcommands, make_parser
 
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Parser, Subcommands
-
-_ABOUT: Final = "run a node; with --server it is also a server"
-_MORE: Final = """\
+_HELP_SUMMARY: Final = "run a node; with --server it is also a server"
+_HELP_DETAILS: Final = """\
 Every option can also be set as an environment variable (DKRON_HTTP_ADDR for
 --http-addr) or as a key in dkron.yml, .json or .toml in /etc/dkron, ~/.dkron or
 ./config. Options override variables, and variables override the file.
@@ -32,13 +28,13 @@ _EXAMPLES: Final = (
 
 
 def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "agent", run_agent, _ABOUT, _described, "agent_arguments")
+    add_agent_command(commands, "agent", run_agent, _HELP_SUMMARY, _build_help_parser, "agent_arguments")
 
 
-def _described() -> Parser:
+def _build_help_parser() -> Parser:
     from dkronpy.cluster.config import add_agent_arguments
 
-    parser = make_parser("dkron agent", _ABOUT, _MORE, _EXAMPLES)
+    parser = make_parser("dkron agent", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
     add_agent_arguments(parser)
     return parser
 
@@ -49,9 +45,10 @@ def run_agent(_context: Context, arguments: Namespace) -> int:
     from dkronpy.cluster import config
 
     options: list[str] = arguments.agent_arguments
-    hung_up: list[int] = []
-    # These signals must not end the process before the node is up. The node looks for triggers once it starts.
-    signal.signal(signal.SIGHUP, lambda number, _: hung_up.append(number))
+    early_hangups: list[int] = []
+    # By default, these signals would end the process before the node has installed its handlers. HUP asks for a reload
+    # and is remembered. USR1 can be ignored, because the node looks for trigger files at its start anyway.
+    signal.signal(signal.SIGHUP, lambda number, _: early_hangups.append(number))
     for number in (signal.SIGUSR1, signal.SIGQUIT):
         signal.signal(number, lambda _number, _frame: None)
     loaded = load_config(options)
@@ -59,4 +56,4 @@ def run_agent(_context: Context, arguments: Namespace) -> int:
 
     from dkronpy import agent
 
-    return agent.run(loaded, reload=lambda: config.load(options, os.environ), hung_up=lambda: bool(hung_up))
+    return agent.run(loaded, reload=lambda: config.load(options, os.environ), hung_up=lambda: bool(early_hangups))

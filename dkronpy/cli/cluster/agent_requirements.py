@@ -1,8 +1,7 @@
-"""Checks what an agent needs from Python and from Linux and has no substitute for.
+"""Checks that Python and Linux provide what `dkron agent` can't run without.
 
-This comes before the agent's modules are imported, because some of them would fail with a traceback. The runner checks
-the rest when it starts (`prove_start` in `runner/shell.py`).
-"""
+The checks run before the agent's modules are imported, because some of those would fail with a traceback. The runner,
+the process that starts jobs, checks its own requirements when it starts (see `runner/shell.py`)."""
 
 from __future__ import annotations
 
@@ -18,15 +17,15 @@ from dkronpy.cluster.config import Backend
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings
 
-_MODULES: Final = {"ctypes": "libffi", "sqlite3": "SQLite"}
+_LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi", "sqlite3": "SQLite"}
 """Modules that a Python lacks if it was built without the headers of these libraries."""
 _PROC_FILES: Final = ("/proc/self/stat", "/proc/self/mounts", "/proc/sys/kernel/random/boot_id")
-_OLDEST_SQLITE: Final = (3, 25)  # the first with window functions
+_MIN_SQLITE_VERSION: Final = (3, 25)  # the first with window functions
 
 
 def check_requirements(settings: Settings) -> None:
-    """Raises CommandError with what is missing and how to get it."""
-    for module, library in _MODULES.items():
+    """Raise a CommandError that says what is missing and how to get it, unless all requirements are met."""
+    for module, library in _LIBRARIES_BY_MODULE.items():
         try:
             import_module(module)
         except ImportError as error:
@@ -45,6 +44,7 @@ def check_requirements(settings: Settings) -> None:
 
 
 def _check_capabilities() -> None:
+    """Check that the agent can keep jobs from inheriting its Linux capabilities."""
     from dkronpy.runner.system.rights import withhold
 
     try:
@@ -59,15 +59,15 @@ def _check_capabilities() -> None:
 def _check_sqlite() -> None:
     import sqlite3
 
-    oldest = ".".join(map(str, _OLDEST_SQLITE))
-    refusal = CommandError(
+    oldest = ".".join(map(str, _MIN_SQLITE_VERSION))
+    unsupported = CommandError(
         f"a server needs SQLite {oldest} or newer with its JSON functions, but {sys.executable} has "
         f"{sqlite3.sqlite_version}: use another Python, such as one from uv or conda-forge"
     )
-    if sqlite3.sqlite_version_info < _OLDEST_SQLITE:
-        raise refusal
+    if sqlite3.sqlite_version_info < _MIN_SQLITE_VERSION:
+        raise unsupported
     with closing(sqlite3.connect(":memory:")) as connection:
         try:
             connection.execute("SELECT json('1')")
         except sqlite3.OperationalError as error:
-            raise refusal from error
+            raise unsupported from error

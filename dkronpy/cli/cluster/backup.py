@@ -1,24 +1,21 @@
-"""`dkron backup` and `dkron restore`: access the store and the history directly, with the agent's options."""
+"""Implements `dkron backup` and `dkron restore`. Both bypass the API: they open the store (jobs and scheduler state)
+and the history (finished executions) directly, which they locate with the options of `dkron agent`."""
 
 from __future__ import annotations
 
 import time
+from argparse import Namespace
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.output import plain
-from dkronpy.cli.base.parser import make_parser
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Parser, Subcommands, make_parser
 from dkronpy.cli.base.terminal import Progress
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Awaitable, Callable, Coroutine, Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Parser, Subcommands
     from dkronpy.cluster.config import Settings
     from dkronpy.storage.backup.file import End
     from dkronpy.storage.catalog.writers.secrets import Sealing
@@ -27,51 +24,52 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 
-_BACKUP: Final = "back up a cluster's jobs, state and history to a file"
-_RESTORE: Final = "restore a backup into a store that no server uses"
-_MORE: Final = """\
+_BACKUP_SUMMARY: Final = "back up a cluster's jobs, state and history to a file"
+_RESTORE_SUMMARY: Final = "restore a backup into a store that no server uses"
+_HELP_DETAILS: Final = """\
 Takes the options of `dkron agent` that locate the store and the history. Its
 environment variables and configuration file (--config) apply too.
 """
-_MORE_BACKUP: Final = f"""{_MORE}
+_BACKUP_DETAILS: Final = f"""{_HELP_DETAILS}
 The servers can keep running: the backup is a consistent snapshot. Only its
 owner can read FILE."""
-_MORE_RESTORE: Final = f"""{_MORE}
+_RESTORE_DETAILS: Final = f"""{_HELP_DETAILS}
 Checks the file before it writes anything. The store and the history must be
 empty; --overwrite empties them first.
 
 To try out a backup, use --paused: until `dkron unpause`, the servers start
 nothing that the backup holds or that comes due, and send no notifications."""
-_OVERWRITE: Final = "--overwrite"
-_PAUSED: Final = "--paused"
+_OVERWRITE_FLAG: Final = "--overwrite"
+_PAUSED_FLAG: Final = "--paused"
 
 
 def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "backup", run_backup, _BACKUP, _described_backup)
-    add_agent_command(commands, "restore", run_restore, _RESTORE, _described_restore)
+    add_agent_command(commands, "backup", run_backup, _BACKUP_SUMMARY, _build_backup_help)
+    add_agent_command(commands, "restore", run_restore, _RESTORE_SUMMARY, _build_restore_help)
 
 
-def _described_backup() -> Parser:
+def _build_backup_help() -> Parser:
     from dkronpy.cluster.config import Group, add_agent_arguments
 
-    parser = make_parser("dkron backup", _BACKUP, _MORE_BACKUP, ["dkron backup cluster.dkron"])
+    parser = make_parser("dkron backup", _BACKUP_SUMMARY, _BACKUP_DETAILS, ["dkron backup cluster.dkron"])
     parser.add_argument("file", metavar="FILE")
     add_agent_arguments(parser, [Group.STORAGE])
     return parser
 
 
-def _described_restore() -> Parser:
+def _build_restore_help() -> Parser:
     from dkronpy.cluster.config import Group, add_agent_arguments
 
-    parser = make_parser("dkron restore", _RESTORE, _MORE_RESTORE, ["dkron restore cluster.dkron --backend etcd …"])
+    example = "dkron restore cluster.dkron --backend etcd …"
+    parser = make_parser("dkron restore", _RESTORE_SUMMARY, _RESTORE_DETAILS, [example])
     parser.add_argument("file", metavar="FILE")
-    parser.add_argument(_OVERWRITE, action="store_true", help="empty the store and the history first")
-    parser.add_argument(_PAUSED, action="store_true", help="run no job and notify nobody until `dkron unpause`")
+    parser.add_argument(_OVERWRITE_FLAG, action="store_true", help="empty the store and the history first")
+    parser.add_argument(_PAUSED_FLAG, action="store_true", help="run no job and notify nobody until `dkron unpause`")
     add_agent_arguments(parser, [Group.STORAGE])
     return parser
 
 
-def run_backup(context: Context, arguments: Namespace) -> Exit:
+def run_backup(context: Context, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
     from dkronpy.agent.stores import membership_of
     from dkronpy.cluster.replication.files import Stage
@@ -80,7 +78,7 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.storage.catalog.keys import Keys
     from dkronpy.storage.store.embedded.store import SqliteStore
 
-    path, settings = _located("backup", arguments.words)
+    path, settings = _parse_arguments("backup", arguments.words)
 
     async def work(store: Store, history: History) -> End:
         with BackupWriter(path) as writer, Progress("lines written:") as progress:
@@ -96,22 +94,26 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
             )
             return writer.finish()
 
-    async def of_any_stage() -> End:
+    async def back_up() -> End:
+        # The stage says whether this server has no store yet, has its own, or is a member of the embedded etcd cluster.
         stage = membership_of(settings).stage
         if stage is Stage.NEW:
             raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
-        return await (_of_member(context, settings, work) if stage is Stage.MEMBER else _opened(settings, work))
+        if stage is Stage.MEMBER:
+            return await _with_member_storage(context, settings, work)
+        return await _with_storage(settings, work)
 
-    end = _run(of_any_stage())
+    trailer = _run(back_up())
     context.output.done(
-        {"file": str(path), "values": end.values, "executions": end.executions, "sha256": end.sha256},
-        f"Backed up {end.values} keys and {end.executions} executions to {path}.",
+        {"file": str(path), "values": trailer.values, "executions": trailer.executions, "sha256": trailer.sha256},
+        f"Backed up {trailer.values} keys and {trailer.executions} executions to {path}.",
     )
-    return Exit.OK
 
 
-async def _of_member(context: Context, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]) -> _T:
-    """Call `work` with the store of a server that runs an etcd. If that does not answer, read its files."""
+async def _with_member_storage(
+    context: Context, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]
+) -> _T:
+    """Call `work` with the storage of a server that runs an embedded etcd. If etcd is down, use a copy of its files."""
     from tempfile import TemporaryDirectory
 
     from dkronpy.cluster.replication.files import DataDirectory
@@ -121,17 +123,17 @@ async def _of_member(context: Context, settings: Settings, work: Callable[[Store
     from dkronpy.storage.store.embedded.store import SqliteStore
 
     try:
-        return await _opened(settings, work)
+        return await _with_storage(settings, work)
     except StartError as error:
         if not isinstance(error.__cause__, Unavailable):
             raise
     with TemporaryDirectory(dir=settings.data_dir) as folder:
         copy = await write_store(Path(folder), pages_on_disk(DataDirectory(settings.data_dir)))
         context.note("dkron: this server is stopped, so the backup lacks what other servers have stored since")
-        return await _opened(settings, work, SqliteStore(copy))
+        return await _with_storage(settings, work, SqliteStore(copy))
 
 
-def run_restore(context: Context, arguments: Namespace) -> Exit:
+def run_restore(context: Context, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
     from dkronpy.agent.restore_checks import lacks, unreadable
     from dkronpy.agent.startup import lock, private_directory
@@ -140,45 +142,47 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.storage.catalog.keys import Keys
     from dkronpy.storage.catalog.writing import first_names
 
-    overwrite, paused = _OVERWRITE in arguments.words, _PAUSED in arguments.words
+    overwrite, paused = _OVERWRITE_FLAG in arguments.words, _PAUSED_FLAG in arguments.words
     paused_at = time.time_ns() if paused else None
-    path, settings = _located("restore", [word for word in arguments.words if word not in (_OVERWRITE, _PAUSED)])
+    other_words = [word for word in arguments.words if word not in (_OVERWRITE_FLAG, _PAUSED_FLAG)]
+    path, settings = _parse_arguments("restore", other_words)
 
     async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
-        keys, sealing = Keys(settings.keyspace, FEATURE_KINDS), _sealing(settings)
+        keys, encryption = Keys(settings.keyspace, FEATURE_KINDS), _load_encryption_keys(settings)
         with Progress("lines restored:") as progress:
-            done = await restore(
+            line_count = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
             )
-        return done, await unreadable(store, keys, sealing), await lacks(store, keys, settings)
+        return line_count, await unreadable(store, keys, encryption), await lacks(store, keys, settings)
 
-    async def alone() -> tuple[int, list[str], list[str]]:
+    async def restore_exclusively() -> tuple[int, list[str], list[str]]:
         if settings.backend is not Backend.EMBEDDED:
-            return await _opened(settings, work)
+            return await _with_storage(settings, work)
         private_directory(settings.data_dir)
+        # The lock ensures that no server uses the data directory during the restore.
         with lock(settings.data_dir):
             _leave_cluster(settings, path, overwrite=overwrite)
-            return await _opened(settings, work)
+            return await _with_storage(settings, work)
 
-    done, locked, warnings = _run(alone())
-    message = f"Restored {path}: {done} lines."
+    line_count, keyless, warnings = _run(restore_exclusively())
+    message = f"Restored {path}: {line_count} lines."
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
-    result = {"file": str(path), "lines": done, "paused": paused, "unreadable": locked, "warnings": warnings}
+    result = {"file": str(path), "lines": line_count, "paused": paused, "unreadable": keyless, "warnings": warnings}
     context.output.done(result, message)
     for warning in warnings:
-        context.note(f"dkron: warning: {plain(warning)}")
-    if locked:
+        context.warn(f"warning: {warning}")
+    if keyless:
         context.note(
-            f"dkron: warning: no key here decrypts {first_names(locked)}. Start the servers with the old cluster's "
+            f"dkron: warning: no key here decrypts {first_names(keyless)}. Start the servers with the old cluster's "
             f"--encrypt. If it had none, first copy store.key from its data directory to {settings.data_dir}. Without "
             "the key, you have to set these secrets again."
         )
-    return Exit.OK
 
 
 def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None:
-    """If the server is one of several, let it continue alone. Raises CommandError, BackupError and OSError."""
+    """Detach this server from its embedded etcd cluster, if it has one, so that the backup can replace its store.
+    Raises CommandError, BackupError and OSError."""
     from dkronpy.agent.stores import membership_of
     from dkronpy.cluster.replication.files import DataDirectory, Stage
     from dkronpy.storage.backup.file import read
@@ -195,13 +199,13 @@ def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None
             f"{settings.data_dir} belongs to a cluster: stop all its servers and use --overwrite, which replaces the "
             "data of all of them, or name another --data-dir"
         )
-    for _ in read(backup):  # verify it before anything changes
+    for _ in read(backup):  # verify the backup before anything changes
         pass
     directory.start_over(membership)
 
 
-def _sealing(settings: Settings) -> Sealing:
-    """Return the keys that a server with these settings would have. Raises StartError and GossipError."""
+def _load_encryption_keys(settings: Settings) -> Sealing:
+    """Return the keys with which a server with these settings decrypts secrets. Raises StartError and GossipError."""
     from dkronpy.agent.stores import store_key
     from dkronpy.cluster.gossip.files import GossipFiles
     from dkronpy.storage.catalog.writers.secrets import Sealing
@@ -212,7 +216,7 @@ def _sealing(settings: Settings) -> Sealing:
     return Sealing(lambda: keys)
 
 
-def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
+def _parse_arguments(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
     """Return the file that the arguments name, and the settings that locate the store and the history."""
     files: list[str] = []
     settings = load_config(arguments, files).settings
@@ -221,10 +225,11 @@ def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
     return Path(files[0]), settings
 
 
-async def _opened(
+async def _with_storage(
     settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None
 ) -> _T:
-    """Open the store, by default that of the settings, and the history. Call `work` with them."""
+    """Open the store and the history that the settings name, and call `work` with them. `store` overrides the
+    former."""
     from dkronpy.agent.stores import make_history, make_store, unopened
     from dkronpy.storage.history.contract import HistoryError
     from dkronpy.storage.store.contract import StoreError

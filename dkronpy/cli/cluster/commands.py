@@ -1,22 +1,24 @@
-"""`dkron status`, `members`, `raft …`, `leave`, `pause` and `unpause`."""
+"""Implements `dkron status`, `members`, `raft`, `leave`, `pause` and `unpause`, which operate the whole cluster."""
 
 from __future__ import annotations
 
 import time
+from argparse import Namespace
+from collections.abc import Iterator
 from contextlib import suppress
-from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.alerts.silences import silence_fields
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.output import Column, Field, Listing, pairs, state_style
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.output import Column, Field, Listing, pairs, pluralize, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.cli.cluster.members import (
     ADDRESS_TAG,
     SCHEME_TAG,
     add_rpc_addr,
     client_of,
+    describe_member_role,
     is_server,
     limits_of,
     listening_at,
@@ -29,21 +31,14 @@ from dkronpy.client import NotFound, Refused, Unavailable, Unreachable, Untruste
 from dkronpy.util.net.hosts import join_host_port
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Member, Pause, Silence
 
-_ELECTION: Final = 10.0
-"""How long (seconds) `status` waits for a leader. After a start or a failover, the servers take a moment to elect
-one."""
-_START: Final = 60.0
-"""How long (seconds) `status --wait` waits for a server that starts."""
-_SHOWN_SKIPPED: Final = 20
-"""How many jobs `unpause` names, unless more are urgent or never fire again."""
-_OWN_TAGS: Final = frozenset(
+_ELECTION_WAIT_SECONDS: Final = 10.0
+"""`status` waits this long for a leader, because an election takes a moment after a start or a failover."""
+_STARTUP_WAIT_SECONDS: Final = 60.0
+_MAX_LISTED_SKIPPED_JOBS: Final = 20
+"""`unpause` exceeds this limit only to list all jobs that are urgent or will never be due again."""
+_BUILT_IN_TAGS: Final = frozenset(
     [
         "dkron_server",
         "dkron_version",
@@ -101,9 +96,9 @@ def add_commands(commands: Subcommands) -> None:
         more="Its jobs keep running until they end.",
         examples=["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"],
     )
-    which = leave.add_mutually_exclusive_group()
-    which.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
-    add_rpc_addr(which, "the node to stop, by its RPC address")
+    target = leave.add_mutually_exclusive_group()
+    target.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
+    add_rpc_addr(target, "the node to stop, by its RPC address")
     pause = add_command(
         commands,
         "pause",
@@ -117,12 +112,12 @@ def add_commands(commands: Subcommands) -> None:
 
 
 def show_status(context: Context, arguments: Namespace) -> Exit:
-    healthy, health = _health(context, starting=arguments.wait)
+    healthy, health = _wait_for_health(context, starting=arguments.wait)
     pause = context.client.paused()
     leader = health.get("leader_name")
     issues: list[str] = health.get("issues", [])
-    alarms, warnings = _in_full(context, health)
-    silences, flapping = _kept_quiet(context)
+    alarms, warnings = _fetch_alarms_and_warnings(context, health)
+    silences, flapping = _fetch_silences_and_flapping(context)
     paused = ": ".join(filter(None, (f"paused since {show_time(pause.get('since'))}", pause.get("reason"))))
     context.output.fields(
         {
@@ -147,27 +142,30 @@ def show_status(context: Context, arguments: Namespace) -> Exit:
             *silence_fields(silences, context.now),
         ],
     )
-    return Exit.OK if healthy and leader else Exit.FAILED if leader else Exit.UNREACHABLE
+    if not leader:
+        return Exit.UNREACHABLE
+    return Exit.OK if healthy else Exit.FAILED
 
 
-def _health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
-    """Return whether the server is healthy, and details. Gives the servers time to elect a leader, and more if this one
-    is starting."""
-    deadline = time.monotonic() + (_START if starting else _ELECTION)
+def _wait_for_health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
+    """Return whether the server is healthy, and its health report. Wait for a leader to be elected. With `starting`,
+    also wait for the server to answer and become healthy."""
+    deadline = time.monotonic() + (_STARTUP_WAIT_SECONDS if starting else _ELECTION_WAIT_SECONDS)
     while True:
-        late = time.monotonic() > deadline
+        timed_out = time.monotonic() > deadline
         try:
             healthy, health = context.client.health()
-            if late or (health.get("leader_name") if healthy else not starting):
+            if timed_out or (health.get("leader_name") if healthy else not starting):
                 return healthy, health
         except Unreachable as error:
-            if late or not starting or isinstance(error, Untrusted):
+            if timed_out or not starting or isinstance(error, Untrusted):
                 raise
         time.sleep(0.1)
 
 
-def _in_full(context: Context, health: dict[str, Any]) -> tuple[list[str], list[str]]:
-    """Return the alarms and the warnings. Only the overview may name jobs, but it needs the history."""
+def _fetch_alarms_and_warnings(context: Context, health: dict[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the full texts of the alarms and warnings. The health report leaves out job names, so ask for the
+    overview. If that fails, as it does without the history database, use the health report's texts."""
     alarms, warnings = health.get("alarms", []), health.get("warnings", [])
     if alarms or warnings:
         with suppress(Refused):
@@ -176,8 +174,8 @@ def _in_full(context: Context, health: dict[str, Any]) -> tuple[list[str], list[
     return alarms, warnings
 
 
-def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:
-    """Return the silences, and the names of the jobs that flap. Servers of version 0.2 know neither."""
+def _fetch_silences_and_flapping(context: Context) -> tuple[list[Silence], list[str]]:
+    """Return the silences, and the jobs that keep failing and recovering. Servers of 0.2.0 have neither feature."""
     try:
         silences = context.client.silences()
     except NotFound:
@@ -185,27 +183,21 @@ def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:
     return silences, [job["name"] for job in context.client.jobs({"flapping": "true"}) if job.get("flapping")]
 
 
-def list_members(context: Context, _arguments: Namespace) -> Exit:
+def list_members(context: Context, _arguments: Namespace) -> None:
     try:
         members = context.client.members()
     except Unavailable:
         note_survivors(context)
         raise
     leader = context.client.health()[1].get("leader_name")
-
-    def role(member: Member) -> str:
-        if member["Name"] == leader:
-            return "leader"
-        return "server" if is_server(member) else "agent"
-
     listing = Listing(
         (
-            Column("NAME", lambda member: member["Name"], whole=True),
+            Column("NAME", "Name", whole=True),
             Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), rank=2),
-            Column("STATUS", lambda member: member["statusText"], style=state_style),
-            Column("ROLE", role, rank=1),
+            Column("STATUS", "statusText", style=state_style),
+            Column("ROLE", lambda member: describe_member_role(member, leader), rank=1),
             Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), rank=4),
-            Column("TAGS", lambda member: pairs(_users_tags(member)), rank=3),
+            Column("TAGS", lambda member: pairs(_get_user_tags(member)), rank=3),
             Column("LIMITS", limits_of, rank=5, least=30),
         ),
         ("Name", "Addr", "Port", "statusText", "Tags"),
@@ -213,39 +205,37 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
     context.output.rows(members, listing, "No members.")
     if leader is None:
         note_survivors(context)
-    return Exit.OK
 
 
-def _users_tags(member: Member) -> dict[str, str]:
-    return {key: value for key, value in member["Tags"].items() if key not in _OWN_TAGS}
+def _get_user_tags(member: Member) -> dict[str, str]:
+    return {key: value for key, value in member["Tags"].items() if key not in _BUILT_IN_TAGS}
 
 
-def list_peers(context: Context, arguments: Namespace) -> Exit:
+def list_peers(context: Context, arguments: Namespace) -> None:
     if "rpc_addr" in arguments:
         client, member = listening_at(context, arguments.rpc_addr)
         if not is_server(member):
             raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
         peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in client_of(context, client, member).peers()]
-        fields = ("node", "id", "address", "state", "voter")  # Dkron's scripts count the columns
+        fields = ("node", "id", "address", "state", "voter")  # scripts for Dkron read columns by position
     else:
         peers, fields = context.client.peers(), ("node", "address", "state")
     columns = {
-        "node": Column("NODE", itemgetter("node"), whole=True),
-        "id": Column("ID", itemgetter("id"), rank=2),
-        "address": Column("ADDRESS", itemgetter("address"), rank=1),
-        "state": Column("STATE", itemgetter("state"), style=state_style),
-        "voter": Column("VOTER", itemgetter("voter"), rank=3),
+        "node": Column("NODE", "node", whole=True),
+        "id": Column("ID", "id", rank=2),
+        "address": Column("ADDRESS", "address", rank=1),
+        "state": Column("STATE", "state", style=state_style),
+        "voter": Column("VOTER", "voter", rank=3),
     }
     context.output.rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
-    return Exit.OK
 
 
-def remove_peer(context: Context, arguments: Namespace) -> Exit:
+def remove_peer(context: Context, arguments: Namespace) -> None:
     client = listening_at(context, arguments.rpc_addr)[0] if "rpc_addr" in arguments else context.client
-    return remove_node(context, client, arguments.peer_id)
+    remove_node(context, client, arguments.peer_id)
 
 
-def leave_cluster(context: Context, arguments: Namespace) -> Exit:
+def leave_cluster(context: Context, arguments: Namespace) -> None:
     client, member = context.client, None
     if "rpc_addr" in arguments:
         client, member = listening_at(context, arguments.rpc_addr)
@@ -256,37 +246,34 @@ def leave_cluster(context: Context, arguments: Namespace) -> Exit:
         if member is None:
             client.leave()
         elif is_server(member):
-            client_of(context, client, member).leave()  # servers of all releases take this
+            client_of(context, client, member).leave()  # asking the server itself works with every release
         else:
             client.leave(node)
         name = client.url if member is None else node
         context.output.done({"left": name}, f"{name} is leaving the cluster.")
-    return Exit.OK
 
 
-def pause_scheduling(context: Context, arguments: Namespace) -> Exit:
+def pause_scheduling(context: Context, arguments: Namespace) -> None:
     pause = context.client.pause(arguments.reason)
     lines = ["Scheduling is paused. To resume: dkron unpause"]
     if urgent := pause.get("urgent_jobs"):
-        lines.append(f"{urgent} urgent {'job' if urgent == 1 else 'jobs'} will report skipped fires unless silenced.")
+        lines.append(f"{pluralize(urgent, 'urgent job')} will report skipped fires unless silenced.")
         lines.append("To silence all jobs: dkron job silence '*' --for 1h")
     context.output.done(pause, "\n".join(lines))
-    return Exit.OK
 
 
-def unpause_scheduling(context: Context, _arguments: Namespace) -> Exit:
+def unpause_scheduling(context: Context, _arguments: Namespace) -> None:
     pause = context.client.unpause()
-    context.output.done(pause, "\n".join(["Scheduling has resumed.", *_skipped(pause)]))
-    return Exit.OK
+    context.output.done(pause, "\n".join(["Scheduling has resumed.", *_describe_skipped_jobs(pause)]))
 
 
-def _skipped(pause: Pause) -> Iterator[str]:
+def _describe_skipped_jobs(pause: Pause) -> Iterator[str]:
     """Yield lines about the jobs that would have run during the pause."""
     if not (total := pause.get("skipped_jobs")):
         return
     jobs = pause.get("skipped", [])
-    shown = jobs[: max(_SHOWN_SKIPPED, sum(job["urgent"] or job["last"] for job in jobs))]
-    yield f"The pause has skipped fires of {total} {'job' if total == 1 else 'jobs'}. They are not caught up:"
+    shown = jobs[: max(_MAX_LISTED_SKIPPED_JOBS, sum(job["urgent"] or job["last"] for job in jobs))]
+    yield f"The pause has skipped fires of {pluralize(total, 'job')}. They are not caught up:"
     for job in shown:
         marks = (", urgent" if job["urgent"] else "") + (", never fires again" if job["last"] else "")
         yield f"  {job['job']}: due {show_time(job['due'])}{marks}"

@@ -1,32 +1,29 @@
-"""`dkron drill`: kill or freeze the leader, and see what the cluster survives."""
+"""Implements `dkron drill`, a failover test that kills or freezes the leader and reports the effect on jobs.
+
+The servers carry out the drill. They measure it with the probe, a temporary job that runs every second."""
 
 from __future__ import annotations
 
 import time
+from argparse import Namespace
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Field, plain
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Unreachable
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Drill, DrillFinding, DrillResult
 
-_LOOK_AGAIN: Final = 0.5
-"""Seconds between two requests for the result."""
-_PATIENCE: Final = 90.0
-"""Seconds for which the server may give no answer. It may be the one that is killed or frozen."""
-_NAMED: Final = 5
-"""How many jobs are named for each kind of finding."""
-_UNDONE: Final = "A frozen or killed agent comes back by itself."
-_MORE: Final = """\
+_POLL_INTERVAL_SECONDS: Final = 0.5
+_UNREACHABLE_TIMEOUT_SECONDS: Final = 90.0
+"""The timeout is long, because the server that is polled may be the one that is killed or frozen."""
+_MAX_LISTED_JOBS: Final = 5
+_RECOVERY_HINT: Final = "A frozen or killed agent comes back by itself."
+_HELP_DETAILS: Final = """\
 Says what it will do, and asks first. Only the leader's agent is hit, and it
 comes back without you. A temporary job fires every second meanwhile.
 
@@ -41,7 +38,7 @@ def add_commands(commands: Subcommands) -> None:
         "drill",
         run_drill,
         "kill or freeze the leader, and show what that does to the jobs",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=["dkron drill", "dkron drill freeze --for 20s", "dkron drill kill --yes --format json"],
     )
     drill.add_argument("fault", nargs="?", choices=("kill", "freeze"), default="kill", help="default: kill")
@@ -59,30 +56,32 @@ def run_drill(context: Context, arguments: Namespace) -> Exit:
         if error.status != 400:
             raise
         raise CommandError("; ".join(f"--for: {field.message}" for field in error.errors), Exit.USAGE) from error
-    for line in _intentions(drill):
+    for line in _describe_plan(drill):
         context.note(plain(line))
     if not arguments.yes:
         context.confirm(f"{drill['fault'].capitalize()} {plain(drill['node'])}?")
-    ours = True  # also if the answer is lost, or the request is interrupted
+    # If the response is lost, the drill may have begun, so the probe must be removed. After a clear refusal, a probe
+    # may belong to somebody else's drill, and must stay.
+    may_own_probe = True
     try:
         try:
             drill = client.drill(arguments.fault, duration=arguments.duration, node=drill["node"])
         except Refused as error:
-            ours = isinstance(error, Unavailable)
+            may_own_probe = isinstance(error, Unavailable)
             raise
         context.note(f"The drill has begun. Waiting until {plain(drill['node'])} is back …")
         result = _await_result(context)
     except KeyboardInterrupt:
-        context.note(f"\nInterrupted. {_UNDONE}")
+        context.note(f"\nInterrupted. {_RECOVERY_HINT}")
         raise
     finally:
-        if ours:
+        if may_own_probe:
             _remove_probe(context, drill["probe"])
-    context.output.fields(result, _fields(drill, result))
+    context.output.fields(result, _describe_result(drill, result))
     return Exit.OK if result["passed"] else Exit.FAILED
 
 
-def _intentions(drill: Drill) -> list[str]:
+def _describe_plan(drill: Drill) -> list[str]:
     agent = f"the agent of the leader, {drill['node']} (process {drill['pid']})"
     if drill["fault"] == "freeze":
         lines = [f"This will freeze {agent}, with SIGSTOP. It continues after {drill['duration']}."]
@@ -105,19 +104,19 @@ def _intentions(drill: Drill) -> list[str]:
 
 
 def _await_result(context: Context) -> DrillResult:
-    answered = time.monotonic()
+    last_response = time.monotonic()
     while True:
-        time.sleep(_LOOK_AGAIN)
+        time.sleep(_POLL_INTERVAL_SECONDS)
         try:
             if (result := context.client.drill_result()) is not None:
                 return result
-            answered = time.monotonic()
+            last_response = time.monotonic()
         except NotFound as error:
             # Behind a load balancer, the next server may not have seen the probe yet.
-            if time.monotonic() - answered > 4 * _LOOK_AGAIN:
-                raise CommandError(f"the drill has no result, because its job was deleted. {_UNDONE}") from error
+            if time.monotonic() - last_response > 4 * _POLL_INTERVAL_SECONDS:
+                raise CommandError(f"the drill has no result, because its job was deleted. {_RECOVERY_HINT}") from error
         except (Unreachable, Unavailable):
-            if time.monotonic() - answered > _PATIENCE:
+            if time.monotonic() - last_response > _UNREACHABLE_TIMEOUT_SECONDS:
                 raise
 
 
@@ -127,46 +126,46 @@ def _remove_probe(context: Context, name: str) -> None:
     except NotFound:
         return
     except ClientError as error:
-        context.note(plain(f"dkron: the job {name} is still there ({error}); the servers delete it within 3 minutes"))
+        context.warn(f"the job {name} is still there ({error}); the servers delete it within 3 minutes")
 
 
-def _fields(drill: Drill, result: DrillResult) -> list[Field]:
-    node, changes, back = result["node"], result["leader_changes"], result["back_seconds"]
+def _describe_result(drill: Drill, result: DrillResult) -> list[Field]:
+    node, changes, back_seconds = result["node"], result["leader_changes"], result["back_seconds"]
     fault = "killed" if result["fault"] == "kill" else f"frozen for {drill['duration']}"
     lead = f"{result['leader']} kept the lead"
     if result["takeover_seconds"] is not None:
         lead = f"{result['leader']} took over after {result['takeover_seconds']:.2f} s"
         lead += f", the last of {changes} changes" if changes > 1 else ""
     returned = f"{node} is not back, or not healthy: check it now"
-    if back is not None:
-        returned = f"{node} after {back:.1f} s, as process {result['pid']}"
-    silence, fires = f"for {result['silence_seconds']:.2f} s at most", f"{result['fires']} of {result['jobs']} jobs"
+    if back_seconds is not None:
+        returned = f"{node} after {back_seconds:.1f} s, as process {result['pid']}"
+    gap, fires = f"for {result['silence_seconds']:.2f} s at most", f"{result['fires']} of {result['jobs']} jobs"
     if not drill["no_probe"]:
-        silence += " (1 s is normal: the probe fires every second)"
+        gap += " (1 s is normal: the probe fires every second)"
         fires += f"; {result['witnessed']} runs of the probe also noted their own start"
     verdict = Field("Verdict", "passed: nothing was missed or run twice", "green")
     return [
         Field("Fault", f"{node} was {fault} at {show_time(result['at'])}"),
         Field("Leader", lead),
-        Field("Back", returned, "red" if back is None else ""),
-        Field("No start", silence),
+        Field("Back", returned, "red" if back_seconds is None else ""),
+        Field("No start", gap),
         Field("Fires", fires),
-        Field("Late", _listed(result["late"]) or "none", "yellow" if result["late"] else ""),
-        Field("Skipped", _listed(result["skipped"]), "yellow"),
-        Field("Lost", _listed(result["lost"]), "yellow"),
-        Field("Missed", _listed(result["missed"]) or "none", "red" if result["missed"] else ""),
-        Field("Run twice", _listed(result["twice"]) or "none", "red" if result["twice"] else ""),
+        Field("Late", _format_findings(result["late"]) or "none", "yellow" if result["late"] else ""),
+        Field("Skipped", _format_findings(result["skipped"]), "yellow"),
+        Field("Lost", _format_findings(result["lost"]), "yellow"),
+        Field("Missed", _format_findings(result["missed"]) or "none", "red" if result["missed"] else ""),
+        Field("Run twice", _format_findings(result["twice"]) or "none", "red" if result["twice"] else ""),
         verdict if result["passed"] else Field("Verdict", "failed", "red"),
     ]
 
 
-def _listed(findings: Sequence[DrillFinding]) -> str:
-    """Return a line for each of the first jobs."""
+def _format_findings(findings: Sequence[DrillFinding]) -> str:
+    """Return a line for each of the first few affected jobs, and a count of the rest."""
     lines = [
-        f"{one['job']} at {show_time(one['first'])[-8:]}: {one['detail']}"
-        + (f" (and {one['count'] - 1} more)" if one["count"] > 1 else "")
-        for one in findings[:_NAMED]
+        f"{finding['job']} at {show_time(finding['first'])[-8:]}: {finding['detail']}"
+        + (f" (and {finding['count'] - 1} more)" if finding["count"] > 1 else "")
+        for finding in findings[:_MAX_LISTED_JOBS]
     ]
-    if rest := findings[_NAMED:]:
-        lines.append(f"and {sum(one['count'] for one in rest)} of other jobs: --format json lists them")
+    if rest := findings[_MAX_LISTED_JOBS:]:
+        lines.append(f"and {sum(finding['count'] for finding in rest)} of other jobs: --format json lists them")
     return "\n".join(lines)

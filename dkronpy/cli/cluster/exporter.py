@@ -1,24 +1,21 @@
-"""`dkron exporter`: serve the metrics of jobs from a history to Prometheus."""
+"""Implements `dkron exporter`, which serves job metrics to Prometheus straight from the history database."""
 
 from __future__ import annotations
 
 import signal
+from argparse import Namespace
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import count, make_parser
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Parser, Subcommands, count, make_parser
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Parser, Subcommands
     from dkronpy.cluster.config import Settings
 
-_ABOUT: Final = "serve the metrics of jobs from a history to Prometheus"
-_MORE: Final = """\
+_HELP_SUMMARY: Final = "serve the metrics of jobs from a history to Prometheus"
+_HELP_DETAILS: Final = """\
 Use this to scrape the history instead of the servers.
 
 Also takes --metrics-dsari-names and the options of `dkron agent` that locate
@@ -33,19 +30,19 @@ CACHE_TIME: Final = 120
 
 
 def add_commands(commands: Subcommands) -> None:
-    add_agent_command(commands, "exporter", run_exporter, _ABOUT, _described)
+    add_agent_command(commands, "exporter", run_exporter, _HELP_SUMMARY, _build_help_parser)
 
 
-def _described() -> Parser:
+def _build_help_parser() -> Parser:
     from dkronpy.cluster.config import Group, add_agent_arguments
 
-    parser = _parser()
+    parser = _build_parser()
     add_agent_arguments(parser, [Group.STORAGE])
     return parser
 
 
-def _parser() -> Parser:
-    parser = make_parser("dkron exporter", _ABOUT, _MORE, _EXAMPLES)
+def _build_parser() -> Parser:
+    parser = make_parser("dkron exporter", _HELP_SUMMARY, _HELP_DETAILS, _EXAMPLES)
     parser.add_argument("--listen-address", metavar="HOST", default="127.0.0.1", help="default: 127.0.0.1")
     parser.add_argument("--listen-port", metavar="PORT", type=count, default=PORT, help=f"default: {PORT}")
     parser.add_argument("--metrics-path", metavar="PATH", default="/metrics", help="default: /metrics")
@@ -66,26 +63,25 @@ def _parser() -> Parser:
     return parser
 
 
-def run_exporter(context: Context, arguments: Namespace) -> Exit:
-    """Serve until TERM or INT; HUP drops what is cached. Or with --dump print the metrics once."""
+def run_exporter(context: Context, arguments: Namespace) -> None:
+    """Serve metrics until SIGTERM or SIGINT, or print them once with --dump. SIGHUP clears the cache."""
     import asyncio
 
     from dkronpy.util import logs
 
-    own, options = _parser().parse_known_args(arguments.words)
-    if own.quantiles is not None:
-        options.append(f"--metrics-quantiles={own.quantiles}")
-    if not own.metrics_path.startswith("/"):
-        raise CommandError(f"--metrics-path {own.metrics_path}: must start with /", Exit.USAGE)
-    settings = load_config(options).settings
+    flags, agent_options = _build_parser().parse_known_args(arguments.words)
+    if flags.quantiles is not None:
+        agent_options.append(f"--metrics-quantiles={flags.quantiles}")
+    if not flags.metrics_path.startswith("/"):
+        raise CommandError(f"--metrics-path {flags.metrics_path}: must start with /", Exit.USAGE)
+    settings = load_config(agent_options).settings
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
-    text = asyncio.run(_exported(settings, own))
+    text = asyncio.run(_export(settings, flags))
     if text is not None:
         context.output.write(text.decode())
-    return Exit.OK
 
 
-async def _exported(settings: Settings, own: Namespace) -> bytes | None:
+async def _export(settings: Settings, flags: Namespace) -> bytes | None:
     """Serve the metrics until a signal. With --dump, return them instead."""
     import asyncio
     import logging
@@ -104,20 +100,22 @@ async def _exported(settings: Settings, own: Namespace) -> bytes | None:
         try:
             history = await stack.enter_async_context(open_history(settings))
             text = JobText(settings.metrics_quantiles, dsari=settings.metrics_dsari_names)
-            exporter = Exporter(history, text, cache_time=own.job_cache_time)
-            if own.dump:
+            exporter = Exporter(history, text, cache_time=flags.job_cache_time)
+            if flags.dump:
                 return await exporter.exposition()
         except (StartError, HistoryError) as error:
             raise CommandError(str(error)) from error
-        runner = web.AppRunner(exporter.app(own.metrics_path), access_log=None)
-        address = Address(own.listen_address, own.listen_port)
+        runner = web.AppRunner(exporter.app(flags.metrics_path), access_log=None)
+        address = Address(flags.listen_address, flags.listen_port)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
         try:
-            await web.TCPSite(runner, own.listen_address, own.listen_port).start()
+            await web.TCPSite(runner, flags.listen_address, flags.listen_port).start()
         except OSError as error:
             raise CommandError(f"can't listen on {address}: {error}") from error
-        logging.getLogger(__name__).info("dkron exporter %s serves http://%s%s", __version__, address, own.metrics_path)
+        logging.getLogger(__name__).info(
+            "dkron exporter %s serves http://%s%s", __version__, address, flags.metrics_path
+        )
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)

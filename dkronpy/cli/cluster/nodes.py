@@ -1,22 +1,20 @@
-"""`dkron node …`: take nodes out of service, and put them back."""
+"""Implements `dkron node`, which lists nodes, drains them so that they get no new runs, and puts them back in
+service."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.alerts.silences import add_silencing
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Listing, state_style
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.cli.base.terminal import show_time
 from dkronpy.cli.cluster.members import limits_of
 from dkronpy.cli.cluster.node_impact import described, impact_notes
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Member
 
 
@@ -39,29 +37,28 @@ def add_commands(commands: Subcommands) -> None:
     add_silencing(group, "node")
 
 
-def list_nodes(context: Context, _arguments: Namespace) -> Exit:
-    def drained(member: Member, key: str) -> str:
+def list_nodes(context: Context, _arguments: Namespace) -> None:
+    def get_drain_field(member: Member, key: str) -> str:
         return (member.get("drained") or {}).get(key, "")
 
-    def since(member: Member) -> str:
-        time = drained(member, "since")
+    def format_drain_time(member: Member) -> str:
+        time = get_drain_field(member, "since")
         return show_time(time) if time else ""
 
     listing = Listing(
         (
-            Column("NAME", lambda member: member["Name"], whole=True),
-            Column("STATUS", lambda member: member["statusText"], style=state_style),
-            Column("DRAINED SINCE", since),
-            Column("BY", lambda member: drained(member, "by")),
+            Column("NAME", "Name", whole=True),
+            Column("STATUS", "statusText", style=state_style),
+            Column("DRAINED SINCE", format_drain_time),
+            Column("BY", lambda member: get_drain_field(member, "by")),
             Column("LIMITS", limits_of, rank=1, least=30),
         ),
         ("Name", "statusText", "drained"),
     )
     context.output.rows(context.client.members(), listing, "No nodes.")
-    return Exit.OK
 
 
-def drain_node(context: Context, arguments: Namespace) -> Exit:
+def drain_node(context: Context, arguments: Namespace) -> None:
     node = arguments.node
     if arguments.dry_run:
         impact = context.client.node_impact(node)
@@ -69,12 +66,10 @@ def drain_node(context: Context, arguments: Namespace) -> Exit:
             context.output.data(impact)
         else:
             context.output.line("\n".join(described(context, node, impact)) or f"No job needs {node}.")
-        return Exit.OK
+        return
     with impact_notes(context, context.client, node):
         context.output.done(context.client.drain(node), f"Drained node {node}: it gets no new runs.")
-    return Exit.OK
 
 
-def undrain_node(context: Context, arguments: Namespace) -> Exit:
+def undrain_node(context: Context, arguments: Namespace) -> None:
     context.output.done(context.client.undrain(arguments.node), f"Node {arguments.node} gets runs again.")
-    return Exit.OK

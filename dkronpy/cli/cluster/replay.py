@@ -1,35 +1,32 @@
-"""`dkron replay`: decide a recorded period again with this release, and show what it would do differently."""
+"""Implements `dkron replay`, a test before an upgrade. It runs this release's scheduler over a past period of a
+cluster, and shows where its decisions differ from the recorded ones."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.output import Column, Format, Listing
-from dkronpy.cli.base.parser import add_command, when
+from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
+from dkronpy.cli.base.output import Column, Format, Listing, join_first, pluralize
+from dkronpy.cli.base.parser import Subcommands, add_command, when
 from dkronpy.cli.base.terminal import WHEN, Progress, show_time
+from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.features.replay.findings import Findings
     from dkronpy.features.replay.recording import Recording
 
-_SHOWN: Final = 5
-"""How many differences of one kind and job pretty output shows."""
-_NAMED: Final = 3
-"""How many jobs a line about what was not checked names."""
-_DIFFERENCES: Final = Listing(
+_MAX_DIFFERENCES_PER_JOB_AND_TOPIC: Final = 5
+_MAX_LISTED_JOBS: Final = 3
+_DIFFERENCES_LISTING: Final = Listing(
     (
         Column("TIME", lambda row: show_time(row["at"]), whole=True),
-        Column("JOB", lambda row: row["job"], least=12),
-        Column("ABOUT", lambda row: row["about"], rank=1),
-        Column("RECORDED", lambda row: row["recorded"]),
-        Column("THIS RELEASE", lambda row: row["replayed"], style="yellow"),
+        Column("JOB", "job", least=12),
+        Column("ABOUT", "about", rank=1),
+        Column("RECORDED", "recorded"),
+        Column("THIS RELEASE", "replayed", style="yellow"),
     ),
     ("at", "job", "about", "recorded", "replayed"),
 )
@@ -62,15 +59,13 @@ def show_replay(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.replay.findings import NEVER_CHECKED
     from dkronpy.features.replay.period import replay
 
-    try:
+    with as_usage_error():
         start, end = parse_rfc3339(arguments.start), parse_rfc3339(arguments.end)
         if arguments.timezone:
             zone(arguments.timezone)
-    except ValueError as error:
-        raise CommandError(str(error), Exit.USAGE) from error
     if not 0 < start < end:
         raise CommandError("--from must be before --to, and after 1970", Exit.USAGE)
-    recording = _read(context, arguments, start)
+    recording = _read_recording(context, arguments, start)
     if unknown := [name for name in arguments.jobs if name not in recording.jobs and name not in recording.unreadable]:
         raise CommandError(f"{recording.source} has no job {unknown[0]!r}", Exit.NOT_FOUND)
     names = [name for name in recording.jobs if not arguments.jobs or name in arguments.jobs]
@@ -83,14 +78,14 @@ def show_replay(context: Context, arguments: Namespace) -> Exit:
         "replayed_by": __version__,
         "timezone": arguments.timezone or ("" if recording.zone is None else recording.zone.name),
         "jobs": len(names),
-        **_shape(findings),
+        **_serialize_findings(findings),
         "never_checked": NEVER_CHECKED,
     }
-    _show(context, result)
+    _print_result(context, result)
     return Exit.FAILED if findings.deviations else Exit.OK
 
 
-def _read(context: Context, arguments: Namespace, start: int) -> Recording:
+def _read_recording(context: Context, arguments: Namespace, start: TimeNs) -> Recording:
     if arguments.backup is None:
         from dkronpy.features.replay.servers import from_api
 
@@ -105,14 +100,14 @@ def _read(context: Context, arguments: Namespace, start: int) -> Recording:
         raise CommandError(str(error), Exit.USAGE) from error
 
 
-def _shape(findings: Findings) -> dict[str, Any]:
+def _serialize_findings(findings: Findings) -> dict[str, Any]:
     from dkronpy.core.values.times import rfc3339
     from dkronpy.features.replay.findings import GAPS
 
     return {
         "checked": findings.checked.total(),
         "differences": [
-            dict(zip(_DIFFERENCES.keys, (rfc3339(at), job, topic.value, recorded, replayed), strict=True))
+            dict(zip(_DIFFERENCES_LISTING.keys, (rfc3339(at), job, topic.value, recorded, replayed), strict=True))
             for at, job, topic, recorded, replayed in findings.deviations
         ],
         "not_checked": [
@@ -123,7 +118,7 @@ def _shape(findings: Findings) -> dict[str, Any]:
     }
 
 
-def _show(context: Context, result: dict[str, Any]) -> None:
+def _print_result(context: Context, result: dict[str, Any]) -> None:
     """Print the result. Tabular output has only the differences; the rest goes to standard error."""
     output = context.output
     if output.form.structured:
@@ -131,38 +126,37 @@ def _show(context: Context, result: dict[str, Any]) -> None:
         return
     differences, pretty = result["differences"], output.form is Format.PRETTY
     if differences or not pretty:
-        shown = _first_of_each_job(differences) if pretty else differences
-        output.rows(shown, _DIFFERENCES, "")
+        shown = _limit_differences(differences) if pretty else differences
+        output.rows(shown, _DIFFERENCES_LISTING, "")
         if len(shown) < len(differences):
             output.line(f"and {len(differences) - len(shown)} more of these jobs; --format tabular shows all")
     verdict = f"{len(differences) or 'none'} of them differently" if result["checked"] else "so this proves nothing"
     period = f"{show_time(result['from'])} to {show_time(result['to'])}"
     lines = [
-        f"{result['source']} (release {result['recorded_by']}), {period}, {_count(result['jobs'], 'job')}:",
-        f"Release {result['replayed_by']} made {_count(result['checked'], 'decision')} again, {verdict}.",
+        f"{result['source']} (release {result['recorded_by']}), {period}, {pluralize(result['jobs'], 'job')}:",
+        f"Release {result['replayed_by']} made {pluralize(result['checked'], 'decision')} again, {verdict}.",
         "Not checked:",
-        *(f"  {_extent(gap)}: {gap['message']}" for gap in result["not_checked"]),
+        *(f"  {_describe_gap(gap)}: {gap['message']}" for gap in result["not_checked"]),
         f"  always: {result['never_checked']}",
     ]
-    for line in ["", *lines] if differences and pretty else lines:
-        (output.line if pretty else context.note)(line)
+    if differences and pretty:
+        output.line()
+    print_line = output.line if pretty else context.note
+    for line in lines:
+        print_line(line)
 
 
-def _first_of_each_job(differences: list[dict[str, str]]) -> list[dict[str, str]]:
+def _limit_differences(differences: list[dict[str, str]]) -> list[dict[str, str]]:
     counts = Counter[tuple[str, str]]()
     shown: list[dict[str, str]] = []
     for row in differences:
         counts[row["job"], row["about"]] += 1
-        if counts[row["job"], row["about"]] <= _SHOWN:
+        if counts[row["job"], row["about"]] <= _MAX_DIFFERENCES_PER_JOB_AND_TOPIC:
             shown.append(row)
     return shown
 
 
-def _extent(gap: dict[str, Any]) -> str:
-    jobs: list[str] = gap["jobs"]
-    names = ", ".join(jobs[:_NAMED]) + (f" and {len(jobs) - _NAMED} more" if len(jobs) > _NAMED else "")
-    return f"{_count(gap['decisions'], 'decision')} of {names}" if gap["decisions"] else names
-
-
-def _count(number: int, word: str) -> str:
-    return f"{number} {word}{'' if number == 1 else 's'}"
+def _describe_gap(gap: dict[str, Any]) -> str:
+    """Say how many decisions of which jobs could not be checked."""
+    names = join_first(gap["jobs"], _MAX_LISTED_JOBS)
+    return f"{pluralize(gap['decisions'], 'decision')} of {names}" if gap["decisions"] else names

@@ -1,29 +1,27 @@
-"""`dkron cluster …`: the servers' own store, and what to do when machines are lost."""
+"""Implements `dkron cluster`, which manages the servers that replicate the store (jobs and scheduler state) with an
+embedded etcd, and recovers the store when it has lost its quorum."""
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.agent_options import load_config
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Column, Format, Listing, plain, state_style
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.cli.base.terminal import show_relative, show_time
 from dkronpy.cli.cluster import joining
 from dkronpy.cli.cluster.members import remove_node
 from dkronpy.client import Refused
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import StoreMember
     from dkronpy.cluster.replication.control import RecoveryPlan
 
-_RECOVER: Final = """\
+_RECOVER_DETAILS: Final = """\
 Run this on one surviving server's machine, as the server's user, while the server runs. It continues alone, and \
 servers that come back or are new join it.
 The command first says what may be lost and which fires may run again. It refuses while other servers answer at \
@@ -49,7 +47,7 @@ def add_commands(commands: Subcommands) -> None:
         "recover",
         recover_cluster,
         "continue without the majority of the servers",
-        more=_RECOVER,
+        more=_RECOVER_DETAILS,
         examples=["dkron cluster recover --data-dir /var/lib/dkron"],
     )
     recover.add_argument("--data-dir", metavar="DIR", help="the server's data directory (default: as for dkron agent)")
@@ -65,38 +63,39 @@ def add_commands(commands: Subcommands) -> None:
 
 
 def show_store(context: Context, _arguments: Namespace) -> Exit:
-    """Show the members of the store. Without a majority, show how new the data of each is instead of its details."""
+    """List the store's members. Without a quorum, show how recent their data is, to help choose one for recovery."""
 
-    def size(member: StoreMember) -> str:
+    def format_size(member: StoreMember) -> str:
         return "" if member["size"] is None else f"{member['size'] / (1 << 20):.1f} MB"
 
-    def decided(member: StoreMember) -> str:
+    def format_last_decision(member: StoreMember) -> str:
         return show_relative(member.get("decided_until"), context.now)
 
     store = context.client.store()
-    tolerates = store["tolerates"]
+    # This many more servers may fail. It is negative without a quorum, and None without an embedded etcd.
+    spare_servers = store["tolerates"]
     details = (
         Column("ETCD", lambda member: member["version"] or "", rank=2),
-        Column("SIZE", size, rank=3),
+        Column("SIZE", format_size, rank=3),
     )
-    age = (
+    freshness = (
         Column("REVISION", lambda member: str(member.get("revision") or ""), whole=True),
-        Column("LAST DECISION", decided, rank=1),
+        Column("LAST DECISION", format_last_decision, rank=1),
     )
     listing = Listing(
         (
-            Column("NODE", lambda member: member["node"], whole=True),
-            Column("STORE", lambda member: member["state"], style=state_style),
+            Column("NODE", "node", whole=True),
+            Column("STORE", "state", style=state_style),
             Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), rank=4),
-            *(age if (tolerates or 0) < 0 else details),
+            *(freshness if (spare_servers or 0) < 0 else details),
             Column("SNAPSHOT", lambda member: show_relative(member["snapshot_at"], context.now), rank=5),
-            Column("PROBLEM", lambda member: member["problem"], rank=1),
+            Column("PROBLEM", "problem", rank=1),
         ),
         ("node", "state", "url", "version", "size", "snapshot_at", "problem"),
     )
     if context.output.form.structured:
         context.output.data(store)
-    elif tolerates is None:
+    elif spare_servers is None:
         outside = f"The store is outside, in {store['backend']}."
         single = "One server keeps the store, in SQLite. To add another: dkron cluster join-command"
         context.output.line(single if store["backend"] == "embedded" else outside)
@@ -104,19 +103,19 @@ def show_store(context: Context, _arguments: Namespace) -> Exit:
         context.output.rows(store["members"], listing, "")
         if context.output.form is Format.PRETTY:
             context.output.line(
-                "The store has no majority." if tolerates < 0 else f"Servers that may fail: {tolerates}"
+                "The store has no majority." if spare_servers < 0 else f"Servers that may fail: {spare_servers}"
             )
-            for member in store["members"]:  # the table cuts them short
+            for member in store["members"]:  # the table may have shortened the problems
                 if member["problem"] and member["problem"] != "does not answer":
                     context.output.line(plain(f"{member['node']}: {member['problem']}"))
-    return Exit.UNREACHABLE if tolerates is not None and tolerates < 0 else Exit.OK
+    return Exit.UNREACHABLE if spare_servers is not None and spare_servers < 0 else Exit.OK
 
 
 def note_survivors(context: Context) -> None:
-    """If the store has no majority, say which servers answer, and how new their data is."""
+    """If the store has no quorum, print which servers answer, and how recent their data is."""
     try:
         store = context.client.store()
-    except Refused:  # the server is starting, or the caller may not see the store; that was not what they asked for
+    except Refused:  # the server is starting, or the user lacks permission; this hint must not fail the command
         return
     if (store["tolerates"] or 0) >= 0:
         return
@@ -124,15 +123,15 @@ def note_survivors(context: Context) -> None:
     context.note("The store has no majority. Its members:")
     for member in store["members"]:
         revision, decided = member.get("revision"), member.get("decided_until")
-        state = member["problem"] if revision is None else _progress(revision, decided)
+        state = member["problem"] if revision is None else _describe_revision(revision, decided)
         context.note(plain(f"  {member['node']}: {state}"))
 
 
-def _progress(revision: int, decided: str | None) -> str:
+def _describe_revision(revision: int, decided: str | None) -> str:
     return f"revision {revision}" + (f", decisions up to {show_time(decided)}" if decided else "")
 
 
-def recover_cluster(context: Context, arguments: Namespace) -> Exit:
+def recover_cluster(context: Context, arguments: Namespace) -> None:
     from dkronpy.cluster.replication.control import Recover, ask_to_recover
     from dkronpy.cluster.replication.files import DataDirectory, ReplicationError
 
@@ -144,27 +143,26 @@ def recover_cluster(context: Context, arguments: Namespace) -> Exit:
         raise CommandError(f"--snapshot: no such file: {arguments.snapshot}", Exit.USAGE)
     file = None if arguments.snapshot is None else str(arguments.snapshot.absolute())
 
-    def ask(*, dry_run: bool) -> RecoveryPlan:
+    def request_recovery(*, dry_run: bool) -> RecoveryPlan:
         try:
             return ask_to_recover(DataDirectory(data_dir), Recover(dry_run, file, arguments.paused, arguments.force))
         except ReplicationError as error:
             raise CommandError(str(error)) from error
 
-    plan = ask(dry_run=not arguments.yes)
-    for line in _consequences(plan, file, paused=arguments.paused):
+    plan = request_recovery(dry_run=not arguments.yes)
+    for line in _describe_recovery(plan, file, paused=arguments.paused):
         context.note(plain(line))
     if not arguments.yes:
         context.confirm("Are the missing servers down, and not just cut off?")
-        ask(dry_run=False)
+        request_recovery(dry_run=False)
     message = "Recovered: this server leads alone now, until others join it."
     if arguments.paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
     context.output.done({"recovered": str(data_dir), "paused": arguments.paused}, message)
-    return Exit.OK
 
 
-def _consequences(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> Iterator[str]:
-    """Yield which server has the newest data, what may be lost, and which fires may run again."""
+def _describe_recovery(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> Iterator[str]:
+    """Yield lines that say which server has the newest data, what may be lost, and which runs may be repeated."""
     from dkronpy.core.values.times import rfc3339
 
     for server in plan.servers:
@@ -172,7 +170,7 @@ def _consequences(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> 
             yield f"{server.name}: no data can be reached"
         else:
             decided = rfc3339(progress.decided) if progress.decided else None
-            yield f"{server.name}: {_progress(progress.revision, decided)}"
+            yield f"{server.name}: {_describe_revision(progress.revision, decided)}"
     revisions = {server.name: server.progress.revision for server in plan.servers if server.progress is not None}
     if snapshot is None and revisions and revisions.get(plan.name) == max(revisions.values()):
         yield f"Of the servers that answer, {plan.name} has the newest data."
@@ -185,5 +183,5 @@ def _consequences(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> 
         yield "No fire since then is within its catch-up window, so none runs again."
         return
     more = f" and {plan.jobs - len(plan.named)} more" if plan.jobs > len(plan.named) else ""
-    fate = "--paused skips them" if paused else "They start now, even if they have run; --paused would skip them"
-    yield f"Fires since then within their catch-up window: {plan.fires}, of {', '.join(plan.named)}{more}. {fate}."
+    outcome = "--paused skips them" if paused else "They start now, even if they have run; --paused would skip them"
+    yield f"Fires since then within their catch-up window: {plan.fires}, of {', '.join(plan.named)}{more}. {outcome}."

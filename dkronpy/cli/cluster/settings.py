@@ -1,18 +1,15 @@
-"""`dkron settings …`: settings of the whole cluster."""
+"""Implements `dkron settings`, which shows and changes the cluster's time zone and the environment of all runs."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Format, Listing
-from dkronpy.cli.base.parser import add_command, add_group, add_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, add_repeatable
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import ClusterSettings
 
 
@@ -32,37 +29,35 @@ def add_commands(commands: Subcommands) -> None:
         ],
     )
     add_pairs(change, "--env", "set a variable", "NAME=VALUE")
-    change.add_argument("--unset", action="append", default=[], metavar="NAME", help="remove a variable; repeatable")
+    add_repeatable(change, "--unset", "NAME", "remove a variable", default=[])
     change.add_argument("--timezone", metavar="ZONE", default="", help="the IANA time zone of jobs that name none")
 
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda variable: variable["name"], whole=True),
-        Column("VALUE", lambda variable: variable["value"]),
+        Column("NAME", "name", whole=True),
+        Column("VALUE", "value"),
     ),
     ("name", "value"),
 )
 
 
-def show_settings(context: Context, _arguments: Namespace) -> Exit:
-    _print(context, context.client.settings())
-    return Exit.OK
+def show_settings(context: Context, _arguments: Namespace) -> None:
+    _print_settings(context, context.client.settings())
 
 
-def set_settings(context: Context, arguments: Namespace) -> Exit:
+def set_settings(context: Context, arguments: Namespace) -> None:
     old = context.client.settings()["env"]
     env = {name: value for name, value in old.items() if name not in arguments.unset} | dict(arguments.env)
-    _print(context, context.client.put_settings(env, timezone=arguments.timezone))
-    return Exit.OK
+    _print_settings(context, context.client.put_settings(env, timezone=arguments.timezone))
 
 
-def _print(context: Context, settings: ClusterSettings) -> None:
+def _print_settings(context: Context, settings: ClusterSettings) -> None:
     if context.output.form.structured:
         context.output.data(settings)
         return
-    if timezone := settings.get("timezone"):  # 0.2.0 has none
-        say = context.output.line if context.output.form is Format.PRETTY else context.note
-        say(f"Jobs without a time zone run in {timezone}.")
+    if timezone := settings.get("timezone"):  # servers of 0.2.0 don't send it
+        print_line = context.output.line if context.output.form is Format.PRETTY else context.note
+        print_line(f"Jobs without a time zone run in {timezone}.")
     variables = [{"name": name, "value": value} for name, value in sorted(settings["env"].items())]
     context.output.rows(variables, _LISTING, "No environment variables are set for all runs.")

@@ -1,19 +1,16 @@
-"""`dkron standby …`: a second cluster that takes over from the first."""
+"""Implements `dkron standby`. A standby cluster copies the jobs of an active cluster, and runs them once promoted."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Field
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.cli.base.terminal import show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Standby
 
 
@@ -55,17 +52,17 @@ def show_standby(context: Context, _arguments: Namespace) -> Exit:
         Field("Other cluster", ", ".join(state["other"]) or "none is set (standby-of)"),
     ]
     if state["standby"]:
-        silence = f", or after a silence of {state['after']}" if state["after"] else ""
+        automatic = f", or after a silence of {state['after']}" if state["after"] else ""
         copied = show_time(state["copied_at"]) if state["copied_at"] else "none yet"
-        fields += [Field("Takes over", f"on command{silence}"), Field("Last copy", copied)]
+        fields += [Field("Takes over", f"on command{automatic}"), Field("Last copy", copied)]
     fields += [Field("Trouble", state["trouble"], "red"), Field("Missing", "\n".join(state["missing"]), "yellow")]
     context.output.fields(state, fields)
     return Exit.FAILED if state["trouble"] or state["missing"] else Exit.OK
 
 
-def promote_standby(context: Context, arguments: Namespace) -> Exit:
+def promote_standby(context: Context, arguments: Namespace) -> None:
     before = context.client.standby()
-    state = _switched(context.client.promote(force=arguments.force))
+    state = _require_completed(context.client.promote(force=arguments.force))
     for problem in before["missing"]:
         context.note(f"dkron: {problem}")
     if context.client.paused()["paused"]:
@@ -80,18 +77,17 @@ def promote_standby(context: Context, arguments: Namespace) -> Exit:
     else:
         message = "This cluster schedules now, and the other one stands by."
     context.output.done(state, message)
-    return Exit.OK
 
 
-def follow_other(context: Context, arguments: Namespace) -> Exit:
+def follow_other(context: Context, arguments: Namespace) -> None:
     if not arguments.yes:
         context.confirm(f"Stop scheduling on {context.url}, and delete its jobs that the other cluster lacks?")
-    context.output.done(_switched(context.client.follow_other()), "This cluster stands by, and copies the other one.")
-    return Exit.OK
+    state = _require_completed(context.client.follow_other())
+    context.output.done(state, "This cluster stands by, and copies the other one.")
 
 
-def _switched(state: Standby) -> Standby:
-    """Raises CommandError if the switch is not complete."""
+def _require_completed(state: Standby) -> Standby:
+    """Return the state, or raise CommandError if the two clusters are still swapping roles."""
     if state["switching"]:
         raise CommandError("the switch has begun, but is not complete: see dkron standby status", Exit.UNREACHABLE)
     return state

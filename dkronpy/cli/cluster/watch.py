@@ -1,35 +1,29 @@
-"""`dkron watch`: a live full-screen view of nodes, running jobs and upcoming fires."""
+"""Implements `dkron watch`, a live full-screen view of the nodes, and of running, upcoming and failed jobs."""
 
 from __future__ import annotations
 
 import sys
 import time
+from argparse import Namespace
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.output import Column, plain, state_style
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.output import Column, Output, plain, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.base.terminal import shortened, show_elapsed, show_relative, width
 from dkronpy.cli.runs.executions import cause
 from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.output import Output
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Member
 
-_LINES: Final = 3
+_TABLE_OVERHEAD_LINES: Final = 3
 """The lines that a table needs in addition to its rows: title, header and a blank line."""
-_GAP: Final = "  "
-"""Between the parts of the first line."""
-_LEAST: Final = 8
-"""Columns are not shortened below this."""
+_HEADLINE_GAP: Final = "  "
+_MIN_COLUMN_CHARS: Final = 8
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -47,26 +41,27 @@ def add_commands(commands: Subcommands) -> None:
     watch.add_argument("--once", action="store_true", help="print once and exit")
 
 
-def watch_cluster(context: Context, arguments: Namespace) -> Exit:
+def watch_cluster(context: Context, arguments: Namespace) -> None:
     if context.output.form.structured:
         context.output.data({"overview": context.client.overview(), "members": context.client.members()})
-        return Exit.OK
+        return
     if arguments.once or not sys.stdout.isatty():
-        for line in _screen(context, context.now):
+        for line in _render_screen(context, context.now):
             context.output.line(line)
-        return Exit.OK
-    _live(context, max(arguments.interval, 0.1))
+        return
+    _redraw_forever(context, max(arguments.interval, 0.1))
 
 
-def _live(context: Context, interval: float) -> NoReturn:
+def _redraw_forever(context: Context, interval: float) -> NoReturn:
     """Redraw the screen again and again, on the terminal's alternate screen."""
-    context.output.write("\x1b[?1049h\x1b[?25l")
+    context.output.write("\x1b[?1049h\x1b[?25l")  # enter the alternate screen, and hide the cursor
     try:
         while True:
             try:
-                lines = _screen(context, datetime.now(UTC))
+                lines = _render_screen(context, datetime.now(UTC))
             except (Unreachable, Unavailable) as error:
                 lines = [context.output.styled(f"{plain(str(error))}; retrying …", "red")]
+            # Overwrite the screen from its top (H), and erase the rest of each line (K) and of the screen (J).
             shown = "\n".join(f"{line}\x1b[K" for line in lines[: context.output.terminal.size[1]])
             context.output.write(f"\x1b[H{shown}\x1b[J")
             context.output.flush()
@@ -75,38 +70,39 @@ def _live(context: Context, interval: float) -> NoReturn:
         context.output.write("\x1b[?25h\x1b[?1049l")
 
 
-def _screen(context: Context, now: datetime) -> list[str]:
+def _render_screen(context: Context, now: datetime) -> list[str]:
     """Return the lines of the whole screen; they fit on it unless there are too many nodes."""
     overview, members = context.client.overview(), context.client.members()
     height = context.output.terminal.size[1]
-    nodes = [_node(member, overview["leader"]) for member in members]
-    left = max(height - 2 - len(nodes[: height // 3]) - 4 * _LINES, 6)
-    running = [_run(run, now) for run in overview["runs"]]
-    coming = [(show_relative(fire["time"], now), fire["job"]) for fire in overview["upcoming"]]
-    failed = [_problem(run, now) for run in overview["problems"]]
-    rooms = _share(left, (len(running), len(coming), len(failed)))
+    nodes = [_format_node_row(member, overview["leader"]) for member in members]
+    # The nodes get up to a third of the screen. The other three tables share the rest.
+    remaining = max(height - 2 - len(nodes[: height // 3]) - 4 * _TABLE_OVERHEAD_LINES, 6)
+    running = [_format_run_row(run, now) for run in overview["runs"]]
+    upcoming = [(show_relative(fire["time"], now), fire["job"]) for fire in overview["upcoming"]]
+    failed = [_format_problem_row(run, now) for run in overview["problems"]]
+    heights = _allocate_lines(remaining, (len(running), len(upcoming), len(failed)))
     return [
-        _headline(context.output, overview, now),
-        *_table(context.output, "Nodes", "NAME STATUS ROLE DRAINED", nodes[: max(height // 3, 1)]),
-        *_table(context.output, "Running", "JOB NODE STATE FOR", running[: rooms[0]]),
-        *_table(context.output, "Next", "WHEN JOB", coming[: rooms[1]]),
-        *_table(context.output, "Problems, last 24 hours", "WHEN JOB STATE CAUSE", failed[: rooms[2]]),
+        _render_headline(context.output, overview, now),
+        *_render_table(context.output, "Nodes", "NAME STATUS ROLE DRAINED", nodes[: max(height // 3, 1)]),
+        *_render_table(context.output, "Running", "JOB NODE STATE FOR", running[: heights[0]]),
+        *_render_table(context.output, "Next", "WHEN JOB", upcoming[: heights[1]]),
+        *_render_table(context.output, "Problems, last 24 hours", "WHEN JOB STATE CAUSE", failed[: heights[2]]),
     ]
 
 
-def _share(left: int, wanted: Sequence[int]) -> list[int]:
+def _allocate_lines(remaining: int, row_counts: Sequence[int]) -> list[int]:
     """Divide the lines among the tables, one at a time, until each table has as many as it needs."""
-    rooms = [0] * len(wanted)
-    while left > 0 and any(room < want for room, want in zip(rooms, wanted, strict=True)):
-        for index, want in enumerate(wanted):
-            if left > 0 and rooms[index] < want:
-                rooms[index] += 1
-                left -= 1
-    return rooms
+    heights = [0] * len(row_counts)
+    while remaining > 0 and sum(heights) < sum(row_counts):
+        for index, rows_needed in enumerate(row_counts):
+            if remaining > 0 and heights[index] < rows_needed:
+                heights[index] += 1
+                remaining -= 1
+    return heights
 
 
-def _headline(output: Output, overview: dict[str, Any], now: datetime) -> str:
-    jobs, flight, day, pause = overview["jobs"], overview["in_flight"], overview["day"], overview["pause"]
+def _render_headline(output: Output, overview: dict[str, Any], now: datetime) -> str:
+    jobs, in_flight, day, pause = overview["jobs"], overview["in_flight"], overview["day"], overview["pause"]
     failures = day["failed"] + day["missed"]
     parts = [
         (f"{now.astimezone():%H:%M:%S}", ""),
@@ -117,38 +113,41 @@ def _headline(output: Output, overview: dict[str, Any], now: datetime) -> str:
         (f"{jobs['total']} jobs", ""),
         (f"{jobs['shadow']} in shadow" if jobs.get("shadow") else "", ""),
         (f"{jobs['failing']} failing" if jobs["failing"] else "", "red"),
-        (f"{flight['running'] + flight['dispatched']} running, {flight['queued']} waiting", ""),
+        (f"{in_flight['running'] + in_flight['dispatched']} running, {in_flight['queued']} waiting", ""),
         (f"last 24 hours: {day['success']} ok", ""),
         (f"{failures} failed or missed" if failures else "", "red"),
     ]
-    line, left = "", output.terminal.size[0]
+    line, remaining = "", output.terminal.size[0]
     for text, style in ((plain(text), style) for text, style in parts if text):
-        if width(text) > left:
-            return line + (output.styled(shortened(text, left), style) if left > 1 else "")
-        line += output.styled(text, style) + _GAP
-        left -= width(text) + len(_GAP)
+        if width(text) > remaining:
+            return line + (output.styled(shortened(text, remaining), style) if remaining > 1 else "")
+        line += output.styled(text, style) + _HEADLINE_GAP
+        remaining -= width(text) + len(_HEADLINE_GAP)
     return line.rstrip()
 
 
-def _node(member: Member, leader: str | None) -> tuple[str, ...]:
-    server = member["Tags"].get("dkron_server") == "true"
-    role = "leader" if member["Name"] == leader else "server" if server else "agent"
+def _format_node_row(member: Member, leader: str | None) -> tuple[str, ...]:
+    role = "server" if member["Tags"].get("dkron_server") == "true" else "agent"
+    if member["Name"] == leader:
+        role = "leader"
     return member["Name"], member["statusText"], role, "drained" if member.get("drained") else ""
 
 
-def _run(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
+def _format_run_row(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
     return run["job_name"], run["node_name"], run["state"], show_elapsed(run["started_at"], None, now)
 
 
-def _problem(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
+def _format_problem_row(run: dict[str, Any], now: datetime) -> tuple[str, ...]:
     why = cause(run) or (f"exit code {run['exit_code']}" if run["exit_code"] else "")
     return show_relative(run["finished_at"] or run["fire_time"], now), run["job_name"], run["state"], why
 
 
-def _table(output: Output, title: str, head: str, rows: Sequence[Sequence[str]]) -> list[str]:
-    """Return the lines of a table after a blank one."""
+def _render_table(output: Output, title: str, headers: str, rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return a blank line, the title and the lines of a table. `headers` are separated by spaces."""
     columns = [
-        Column(name, itemgetter(number), least=_LEAST, style=state_style if name in ("STATE", "STATUS") else "")
-        for number, name in enumerate(head.split())
+        Column(
+            name, itemgetter(number), least=_MIN_COLUMN_CHARS, style=state_style if name in ("STATE", "STATUS") else ""
+        )
+        for number, name in enumerate(headers.split())
     ]
     return ["", output.styled(title, "bold"), *(output.table(rows, columns) if rows else ["none"])]

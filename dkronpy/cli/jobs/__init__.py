@@ -1,1 +1,2 @@
-"""The commands that define and show jobs, and what jobs use."""
+"""The commands that define and show jobs, and the calendars, concurrency groups, secrets and executors that jobs
+use."""

@@ -1,33 +1,30 @@
-"""`dkron apply` and `dkron job apply`: create or replace jobs, groups, calendars, channels, roles and settings from
-files.
+"""Implements `dkron apply` and `dkron job apply`, which create or replace jobs and related objects from files.
 
-The server checks and writes the jobs, all with one request. Everything is checked before anything is written."""
+Everything is validated before anything is written. The server validates and writes all jobs in one request. For each
+other object, such as a calendar, `apply_kinds.py` plans the change. A row is the report on one object."""
 
 from __future__ import annotations
 
 import json
 import re
+from argparse import Namespace
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
 from dkronpy.cli.base.output import Format, Listing, plain, state_style
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.base.terminal import Progress
 from dkronpy.cli.jobs.schedules import describe_fire
 from dkronpy.cli.jobs.shadows import require_shadows
 from dkronpy.client import NotFound, Refused, Unavailable
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator, Mapping, Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.cli.jobs.apply_kinds import Plan
     from dkronpy.client import Applied, WhatIf
     from dkronpy.util.files.documents import Document
 
-_MORE = """\
+_HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
 standard input. A directory stands for all .yml, .yaml and .json files in it.
 Documents with kind: group, calendar, channel, role or settings define those.
@@ -35,29 +32,31 @@ Documents with kind: group, calendar, channel, role or settings define those.
 Fields that a file leaves out get their defaults, but a shadow stays one. Jobs
 that no file names stay as they are. If anything is invalid, nothing is written.
 A job that someone else changes in the meantime is not overwritten."""
-_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
-_MANY: Final = 1000
-"""With at least this many jobs, the server needs seconds, so show what it is doing."""
-_MAX_WARNINGS: Final = 20
-"""The most warnings that are printed. The output for programs has all of them."""
-_ERROR_PLACE: Final = re.compile(r"jobs\.([0-9]+)\.?")
+_NON_JOB_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
+_MIN_JOBS_FOR_PROGRESS: Final = 1000
+"""The server needs seconds for this many jobs, so the command shows a progress line."""
+_MAX_PRINTED_WARNINGS: Final = 20
+_JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
+"""Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
 
 
 def add_commands(commands: Subcommands) -> None:
-    _add(commands, "dkron apply", "create or replace jobs, groups, calendars, channels, roles and settings from files")
+    _add_apply(
+        commands, "dkron apply", "create or replace jobs, groups, calendars, channels, roles and settings from files"
+    )
 
 
 def add_commands_to(group: Subcommands) -> None:
-    _add(group, "dkron job apply", "create or replace jobs from files")
+    _add_apply(group, "dkron job apply", "create or replace jobs from files")
 
 
-def _add(commands: Subcommands, name: str, about: str) -> None:
+def _add_apply(commands: Subcommands, name: str, summary: str) -> None:
     command = add_command(
         commands,
         "apply",
         apply_files,
-        about,
-        more=_MORE,
+        summary,
+        more=_HELP_DETAILS,
         examples=[f"{name} jobs.yml --dry-run", f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -"],
     )
     command.add_argument("files", metavar="FILE", nargs="+")
@@ -70,58 +69,61 @@ def apply_files(context: Context, arguments: Namespace) -> Exit:
     problems: list[str] = []
     jobs, plans = sort_documents(context, read_files(arguments.files), problems)
     rows: list[Any] = []
+    # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
+    # server writes no job if one is invalid.
     if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
-        rows = _send(context, jobs, problems, dry_run=True, plans=plans)
+        rows = _send_jobs(context, jobs, problems, dry_run=True, plans=plans)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
         return Exit.OK
-    done: list[Any] = []
+    results: list[Any] = []
     try:
-        for plan in _prerequisites(plans):
-            _write(context, plan)
+        for plan in _plan_escalation_targets(plans):
+            _write_plan(context, plan)
         for plan in plans:
-            _write(context, plan)
-            done.append(plan.row())
-        done += _send(context, jobs, [], dry_run=False, plans=plans)
+            _write_plan(context, plan)
+            results.append(plan.row())
+        results += _send_jobs(context, jobs, [], dry_run=False, plans=plans)
     finally:
-        if done:
-            print_changes(context, [row for row in done if row["action"] != "failed"], detailed=False)
-    if failed := [row for row in done if row["action"] == "failed"]:
-        left = f"{len(failed)} jobs were not written: apply again"
-        raise CommandError(failed[0]["problem"], Exit.UNREACHABLE, (left,))
-    return Exit.FAILED if any("problem" in row for row in done) else Exit.OK
+        if results:
+            print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
+    if failed := [row for row in results if row["action"] == "failed"]:
+        hint = f"{len(failed)} jobs were not written: apply again"
+        raise CommandError(failed[0]["problem"], Exit.UNREACHABLE, (hint,))
+    return Exit.FAILED if any("problem" in row for row in results) else Exit.OK
 
 
 def _print_dry_run(context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]) -> None:
     """Print the changes to the definitions, and to the runs. The tabular format has no place for the latter."""
-    answer = None if context.output.form is Format.TABULAR else _changed_runs(context, jobs, plans, rows)
-    runs = {job["name"]: {"runs": job} for job in answer["jobs"]} if answer else {}
+    response = None if context.output.form is Format.TABULAR else _fetch_run_changes(context, jobs, plans, rows)
+    runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}
     rows = [*(plan.row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
     print_changes(context, rows, detailed=True)
-    if answer and context.output.form is Format.PRETTY:
+    if response and context.output.form is Format.PRETTY:
         from dkronpy.cli.jobs.whatif_report import print_report
 
         context.output.line()
-        print_report(context, answer)
+        print_report(context, response)
 
 
-def _changed_runs(
+def _fetch_run_changes(
     context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]
 ) -> WhatIf | None:
-    """Return what would happen to the next month's runs; None if no job or calendar would be written, or if the server
-    doesn't tell."""
-    left = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
-    question: dict[str, Any] = {
-        "jobs": [job.value for job in jobs if str(job.value["name"]) not in left],
+    """Ask the server how the next month's runs would change. Return None if no job or calendar would be written, or if
+    the server refuses the request."""
+    unaffected = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
+    request: dict[str, Any] = {
+        "jobs": [job.value for job in jobs if str(job.value["name"]) not in unaffected],
         "calendars": {plan.name: plan.written for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
     }
-    if not any(question.values()):
+    if not any(request.values()):
         return None
     try:
-        return context.client.what_if(question | ({"busiest": 0} if context.output.form.structured else {}))
+        # JSON and YAML output has no place for the busiest minutes, so the server need not count them.
+        return context.client.what_if(request | ({"busiest": 0} if context.output.form.structured else {}))
     except Refused as error:
         why = f"{context.client.url} runs an older version" if isinstance(error, NotFound) else error
-        context.note(plain(f"dkron: the changes to the next month's runs are not shown: {why}"))
+        context.warn(f"the changes to the next month's runs are not shown: {why}")
         return None
 
 
@@ -129,11 +131,12 @@ def read_files(names: Sequence[str]) -> list[Document]:
     """Return the documents of these files and directories. Raises CommandError."""
     from dkronpy.cli.base.files import documents_in
 
-    return [document for name in names for file in documents_in(name) for document in _read(file)]
+    return [document for name in names for file in documents_in(name) for document in _read_file(file)]
 
 
-def _read(name: str) -> list[Document]:
-    """Return the documents of a file. Raises CommandError if it can't be read, or belongs to another program."""
+def _read_file(name: str) -> list[Document]:
+    """Return the documents of a file. Raises CommandError if it is unreadable, or of another format such as a
+    crontab."""
     from dkronpy.cli.base.files import display_name, read_argument
     from dkronpy.util.files.documents import read_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
@@ -141,21 +144,18 @@ def _read(name: str) -> list[Document]:
     source, text = display_name(name), read_argument(name)
     if kind := kind_of_text(text, source):
         raise CommandError(f"{source} is {kind}", Exit.USAGE)
-    try:
-        with Progress(f"reading {source}, kB") as progress:
-            documents = read_documents(text, source, lambda done, total: progress.update(done >> 10, total >> 10))
-    except ValueError as error:
-        raise CommandError(str(error), Exit.USAGE) from error
+    with as_usage_error(), Progress(f"reading {source}, kB") as progress:
+        documents = read_documents(text, source, lambda results, total: progress.update(results >> 10, total >> 10))
     for document in documents:
         if kind := kind_of_document(document.value, source):
             raise CommandError(f"{document.place} is {kind}", Exit.USAGE)
     if not documents:
         raise CommandError(f"{source} is empty", Exit.USAGE)
-    return [part for document in documents for part in _unwrapped(document)]
+    return [part for document in documents for part in _unwrap_job_list(document)]
 
 
-def _unwrapped(document: Document) -> list[Document]:
-    """Return the jobs of an object that contains only `jobs: […]`. Raises CommandError."""
+def _unwrap_job_list(document: Document) -> list[Document]:
+    """Split `jobs: […]` into a document for each job. Raises CommandError for similar layouts that aren't supported."""
     if not isinstance(document.value, dict) or "name" in document.value:
         return [document]
     value = cast("dict[Any, Any]", document.value)
@@ -163,8 +163,8 @@ def _unwrapped(document: Document) -> list[Document]:
     if isinstance(jobs, list) and len(value) == 1:
         items = enumerate(cast("list[object]", jobs), 1)
         return [document._replace(place=f"{document.place}, item {index}", value=item) for index, item in items]
-    if isinstance(jobs, dict) and (named := _name_before_job(cast("dict[Any, Any]", jobs))):
-        problem = f"write a list of jobs, each with its name: - name: {named}"
+    if isinstance(jobs, dict) and (job_key := _find_job_key(cast("dict[Any, Any]", jobs))):
+        problem = f"write a list of jobs, each with its name: - name: {job_key}"
     elif "jobs" not in value:
         return [document]
     elif isinstance(jobs, list):
@@ -175,8 +175,8 @@ def _unwrapped(document: Document) -> list[Document]:
     raise CommandError(f"{document.place}: {problem}", Exit.USAGE)
 
 
-def _name_before_job(fields: dict[Any, Any]) -> str:
-    """Return the first key whose value is a job."""
+def _find_job_key(fields: dict[Any, Any]) -> str:
+    """Detect jobs that are written as a mapping from name to job. Return the first such name, or an empty text."""
     jobs = (key for key, job in fields.items() if isinstance(job, dict) and ("schedule" in job or "executor" in job))
     return str(next(jobs, ""))
 
@@ -184,7 +184,7 @@ def _name_before_job(fields: dict[Any, Any]) -> str:
 def sort_documents(
     context: Context, documents: Sequence[Document], problems: list[str]
 ) -> tuple[list[Document], list[Plan]]:
-    """Return the documents of jobs, and the plans of all others. Adds to the problems."""
+    """Return the documents that are jobs, and a planned change for each other document. Append errors to `problems`."""
     jobs: list[Document] = []
     plans: list[Plan] = []
     places: dict[tuple[str, object], str] = {}
@@ -199,8 +199,8 @@ def sort_documents(
         data = cast("dict[str, Any]", value)
         kind, name = str(data.get("kind", "job")), data.get("name", "")
         label = str(name) if kind == "job" else f"{kind}/{name}"
-        if kind not in ("job", *_KINDS):
-            problems.append(f"{place}: kind: unknown kind {kind!r}; use job, {', '.join(_KINDS)}")
+        if kind not in ("job", *_NON_JOB_KINDS):
+            problems.append(f"{place}: kind: unknown kind {kind!r}; use job, {', '.join(_NON_JOB_KINDS)}")
         elif name and (kind, str(name)) in places:
             problems.append(f"{place}: {label}: is also in {places[kind, str(name)]}; keep one of them")
         elif kind == "job":
@@ -216,28 +216,29 @@ def sort_documents(
     return jobs, plans
 
 
-def _send(
+def _send_jobs(
     context: Context, jobs: Sequence[Document], problems: list[str], *, dry_run: bool, plans: Sequence[Plan]
 ) -> list[Any]:
-    """Send the jobs to the server. Return what it did or would do. Raises CommandError with every problem."""
-    named: dict[str, Any] = {}
+    """Send the jobs, and return a row for each. Raises CommandError with the earlier `problems` and the server's."""
+    pending_objects: dict[str, Any] = {}
     if dry_run:
-        named["calendars"] = {plan.name: plan.written for plan in plans if plan.kind == "calendar"}
-        named["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
+        # The jobs may refer to calendars and channels that have not been written yet.
+        pending_objects["calendars"] = {plan.name: plan.written for plan in plans if plan.kind == "calendar"}
+        pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
     rows: list[Any] = []
     try:
         if jobs:
             with Progress("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
-                if len(jobs) >= _MANY:
+                if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
                     progress.update(len(jobs))
-                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **named)
+                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **pending_objects)
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
         problems += [placed_problem(field.field, field.message, jobs) for field in error.errors]
     if problems:
-        what = "nothing was written" if dry_run or not plans else "no job was written"
-        raise CommandError(f"{what}: the files have errors", Exit.USAGE, tuple(problems))
+        outcome = "nothing was written" if dry_run or not plans else "no job was written"
+        raise CommandError(f"{outcome}: the files have errors", Exit.USAGE, tuple(problems))
     return rows
 
 
@@ -252,7 +253,7 @@ def _apply(context: Context, jobs: Sequence[Mapping[str, Any]], **options: Any) 
 
 
 class InvalidJob(Exception):
-    """A job has errors: the field and the message of each. The exception's text has a line for each."""
+    """A job is invalid. `errors` holds pairs of a field and a message."""
 
     def __init__(self, errors: Sequence[tuple[str, str]]) -> None:
         super().__init__("\n".join(f"{field}: {message}" if field else message for field, message in errors))
@@ -260,18 +261,18 @@ class InvalidJob(Exception):
 
 
 def check_job(context: Context, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
-    """Return what writing a job would change, once these `secrets` exist. Raises InvalidJob."""
+    """Validate a job on the server as if `secrets` existed, and return what would change. Raises InvalidJobError."""
     try:
         return _apply(context, [job], dry_run=True, secrets=secrets)[0]
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        raise InvalidJob([(_ERROR_PLACE.sub("", field.field), field.message) for field in error.errors]) from error
+        raise InvalidJob([(_JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]) from error
 
 
 def placed_problem(field: str, message: str, jobs: Sequence[Document]) -> str:
-    """Return the server's message with the place in the file."""
-    match = _ERROR_PLACE.match(field)
+    """Prefix an error from the server with the file position and the name of the job that it concerns."""
+    match = _JOB_INDEX_PATTERN.match(field)
     if match is None:
         return f"{field}: {message}" if field else message
     place, value = jobs[int(match[1])]
@@ -279,16 +280,16 @@ def placed_problem(field: str, message: str, jobs: Sequence[Document]) -> str:
     return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
 
 
-def _prerequisites(plans: Sequence[Plan]) -> list[Plan]:
-    """Return the new channels to which others escalate. They are first written without their own escalations, because
-    two channels may name each other."""
+def _plan_escalation_targets(plans: Sequence[Plan]) -> list[Plan]:
+    """Return plans that create the new channels to which other channels escalate, because those must exist first. The
+    plans leave out the channels' own escalations, since two channels may name each other."""
     channels = [plan for plan in plans if plan.kind == "channel"]
-    named = {name for plan in channels for name in (plan.new.get("escalate") or {}).get("to", ())}
-    return [plan.without("escalate") for plan in channels if plan.old is None and plan.name in named]
+    targets = {name for plan in channels for name in (plan.new.get("escalate") or {}).get("to", ())}
+    return [plan.without("escalate") for plan in channels if plan.old is None and plan.name in targets]
 
 
-def _write(context: Context, plan: Plan) -> None:
-    """Write a group, calendar, channel or the settings."""
+def _write_plan(context: Context, plan: Plan) -> None:
+    """Write an object other than a job, if it has changed. Record a refusal in `plan.problem`."""
     from dkronpy.cli.jobs.apply_kinds import write
 
     if plan.old == plan.new:
@@ -307,36 +308,38 @@ def print_changes(context: Context, rows: Sequence[Mapping[str, Any]], *, detail
     if output.form.structured:
         output.data(rows)
     elif output.form is Format.TABULAR:
-        shown = ({"name": _label(row), "action": row["action"], "fields": ",".join(_fields(row))} for row in rows)
+        shown = (
+            {"name": _format_label(row), "action": row["action"], "fields": ",".join(_list_fields(row))} for row in rows
+        )
         output.rows(shown, Listing((), ("name", "action", "fields")), "")
     else:
         for row in rows:
-            fields = f" ({', '.join(_fields(row))})" if row["action"] == "changed" and not detailed else ""
-            output.line(plain(f"{row['action']:9} {_label(row)}{fields}"), state_style(row["action"]))
+            fields = f" ({', '.join(_list_fields(row))})" if row["action"] == "changed" and not detailed else ""
+            output.line(plain(f"{row['action']:9} {_format_label(row)}{fields}"), state_style(row["action"]))
             if detailed:
                 for text, style in difference(row):
                     output.line(text, style)
     for row in rows:
         if "problem" in row:
-            context.note(plain(f"dkron: {_label(row)}: {row['problem']}"))
-    warnings = [(_label(row), warning) for row in rows for warning in row.get("warnings", ())]
-    for label, warning in warnings[:_MAX_WARNINGS]:
-        context.note(plain(f"dkron: warning: {label}: {warning['field']}: {warning['message']}"))
-    if len(warnings) > _MAX_WARNINGS:
-        context.note(f"dkron: {len(warnings) - _MAX_WARNINGS} more warnings: --format json shows all")
+            context.warn(f"{_format_label(row)}: {row['problem']}")
+    warnings = [(_format_label(row), warning) for row in rows for warning in row.get("warnings", ())]
+    for label, warning in warnings[:_MAX_PRINTED_WARNINGS]:
+        context.warn(f"warning: {label}: {warning['field']}: {warning['message']}")
+    if len(warnings) > _MAX_PRINTED_WARNINGS:
+        context.note(f"dkron: {len(warnings) - _MAX_PRINTED_WARNINGS} more warnings: --format json shows all")
 
 
-def _label(row: Mapping[str, Any]) -> str:
+def _format_label(row: Mapping[str, Any]) -> str:
     """Return the name, with the kind unless it is a job: `group/database`."""
     return row["name"] if row["kind"] == "job" else f"{row['kind']}/{row['name']}"
 
 
-def _fields(row: Mapping[str, Any]) -> list[str]:
+def _list_fields(row: Mapping[str, Any]) -> list[str]:
     return [change["field"] for change in row["changes"]]
 
 
 def difference(row: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield lines for an object's changes and fires, with their styles."""
+    """Yield (line, style) pairs that show the old and new values of an object, and the next times that a job is due."""
     for change in row["changes"]:
         yield f"    {plain(change['field'])}:", ""
         for sign, style, value in (("-", "red", change["old"]), ("+", "green", change["new"])):

@@ -1,5 +1,4 @@
-"""The kinds of documents that `dkron apply` takes besides jobs: groups, calendars, channels, roles and
-the cluster's settings."""
+"""Plans and writes the objects other than jobs for `dkron apply`: groups, calendars, channels, roles and settings."""
 
 from __future__ import annotations
 
@@ -30,29 +29,29 @@ from dkronpy.util.files.documents import Document, with_texts
 
 Json = dict[str, Any]
 SETTINGS: Final = "cluster"
-"""The name of the only set of settings."""
+"""The name under which the cluster's settings are reported, since they have no name of their own."""
 
 
-class _Group(Record, frozen=True, gc=False):
+class _GroupDocument(Record, frozen=True, gc=False):
     max: Annotated[int, Field(ge=1)]
     description: Text = ""
 
 
 @dataclass(frozen=True)
-class _Kind:
-    """Handles one kind of document. `read` returns the server's version, or raises NotFound. `shown` are the fields
-    that the server adds. They are ignored."""
+class _KindHandler:
+    """Reads and writes one kind of object. `read` returns the server's version, or raises NotFound. `read_only_fields`
+    are added by the server, and ignored in files."""
 
     record: type[Record]
     read: Callable[[Client, str], Mapping[str, object]]
     write: Callable[[Client, str, Json], object]
-    shown: frozenset[str]
+    read_only_fields: frozenset[str]
 
 
 @dataclass
 class Plan:
     """The change to one object. `old` and `new` hold the fields that users can write, with all defaults filled in.
-    `written` is what the file has."""
+    `document` holds the fields as the file gives them, and is sent to the server."""
 
     kind: str
     name: str
@@ -68,8 +67,10 @@ class Plan:
         return replace(self, written={key: value for key, value in self.written.items() if key != field})
 
     def row(self) -> Json:
-        """Return the plan in the form in which the server returns those of jobs."""
-        action = "created" if self.old is None else "changed" if self.old != self.new else "unchanged"
+        """Return a report on the change, in the form in which the server reports on applied jobs."""
+        action = "changed" if self.old != self.new else "unchanged"
+        if self.old is None:
+            action = "created"
         return {
             "kind": self.kind,
             "name": self.name,
@@ -81,36 +82,39 @@ class Plan:
 
 
 def planned(client: Client, document: Document, channels: Collection[str] = ()) -> Plan:
-    """Plan the change of a document. `channels` are the names of those in the files. Raises ValueError with a line for
-    each problem."""
+    """Validate a document, and compare it with the server's version. `channels` names all channels that the applied
+    files define. Raises ValueError with a line for each problem."""
     data: Json = with_texts(document.value)
     kind = str(data.pop("kind"))
-    rules = KINDS[kind]
+    handler = KINDS[kind]
     name = data.pop("name", SETTINGS if kind == "settings" else None)
     if not isinstance(name, str):
         raise ValueError(f"{kind}: name: must be a string")
-    errors = unknown_fields(rules.record, data, rules.shown)
+    errors = unknown_fields(handler.record, data, handler.read_only_fields)
     if kind == "settings" and name != SETTINGS:
         errors.append(("name", "settings have no name: remove it"))
-    written = _only(data, rules.record)
+    written = _keep_writable(data, handler.record)
     try:
         if errors:
             raise SpecError(errors)
         if kind == "channel":
-            return _channel_plan(client, name, written, {*channels} - {name})
-        record = _checked(rules.record, {**written, "name": name})
-        existing = _stored(client, kind, name)
-        old = None if existing is None else _document(_checked(rules.record, _only(existing, rules.record)))
+            return _plan_channel_change(client, name, written, {*channels} - {name})
+        record = _validate(handler.record, {**written, "name": name})
+        existing = _fetch_stored(client, kind, name)
+        old = None
+        if existing is not None:
+            old = _to_document(_validate(handler.record, _keep_writable(existing, handler.record)))
     except SpecError as error:
         problems = [f"{kind}/{name}: {f'{where}: ' if where else ''}{what}" for where, what in error.errors]
         raise ValueError("\n".join(problems)) from error
     except ValueError as error:
         raise ValueError(f"{kind}/{name}: {error}") from error
-    plan = Plan(kind, name, written, _document(record), old, _defaults(rules.record))
+    plan = Plan(kind, name, written, _to_document(record), old, _get_defaults(handler.record))
     if isinstance(record, WrittenSettings) and old is not None:
+        # Settings without a time zone keep the current one.
         plan.new["timezone"] = record.timezone or old["timezone"]
     if isinstance(record, Calendar) and record.icalendar:
-        plan.written["icalendar"] = record.icalendar  # shorter, if the file's was long
+        plan.written["icalendar"] = record.icalendar  # validation has shortened a long text
         plan.warnings = [{"field": "icalendar", "message": text} for text in coverage(record, time.time_ns())[1]]
     return plan
 
@@ -120,23 +124,22 @@ def write(client: Client, plan: Plan) -> None:
     KINDS[plan.kind].write(client, plan.name, plan.written)
 
 
-def _only(data: Mapping[str, Any], record: type[Record]) -> Json:
-    """Return the fields that can be in a file."""
+def _keep_writable(data: Mapping[str, Any], record: type[Record]) -> Json:
     return {key: value for key, value in data.items() if key in record.__struct_fields__}
 
 
-def _document(record: Record) -> Json:
-    """Return what users write, without the name, which is not a field of all kinds."""
+def _to_document(record: Record) -> Json:
+    """Return a record's fields without its name, which not all kinds have."""
     return {field: value for field, value in record.document().items() if field != "name"}
 
 
-def _defaults(record: type[Record]) -> Json:
+def _get_defaults(record: type[Record]) -> Json:
     """Return the defaults of the fields that users can leave out."""
     required: Json = {field.name: msgspec.UNSET for field in written_fields(record) if field.required}
     return {field: value for field, value in record(**required).document().items() if field not in required}
 
 
-def _checked(record: type[Record], data: Json) -> Record:
+def _validate(record: type[Record], data: Json) -> Record:
     """Return the object that a document describes. Raises SpecError."""
     if record is not Calendar:
         return validated(record, data)
@@ -146,40 +149,44 @@ def _checked(record: type[Record], data: Json) -> Record:
         raise SpecError([(error.field, str(error))]) from error
 
 
-def _stored(client: Client, kind: str, name: str) -> Json | None:
+def _fetch_stored(client: Client, kind: str, name: str) -> Json | None:
     """Return the server's version of an object; None if there is none. Raises ValueError for an invalid name."""
     try:
         existing = KINDS[kind].read(client, name)
     except NotFound:
         return None
-    return {**existing} if existing.get("defined", True) else None  # only groups have this field
+    return {**existing} if existing.get("defined", True) else None  # a group can be in use but undefined
 
 
-def _channel_plan(client: Client, name: str, written: Json, coming: Collection[str]) -> Plan:
-    """Plan the change of a channel. The server checks it and compares the secrets, because it doesn't return them. It
-    may not know the `coming` channels yet, so `owner` stands in for them. Raises SpecError."""
-    escalation = _escalation(written)
-    known = [OWNER if other in coming else other for other in escalation["to"]]
-    asked = written | {"escalate": escalation | {"to": known}} if known else written
+def _plan_channel_change(client: Client, name: str, written: Json, pending_channels: Collection[str]) -> Plan:
+    """Plan the change of a channel by a dry run on the server, which alone can compare its secrets."""
+    escalation = _get_escalation(written)
+    # The server would reject an escalation to a channel that doesn't exist yet. In the dry run, the built-in channel
+    # `owner` stands in for such channels.
+    targets = [OWNER if other in pending_channels else other for other in escalation["to"]]
+    request = written | {"escalate": escalation | {"to": targets}} if targets else written
     try:
-        answer: Json = {**client.put_channel(name, asked, dry_run=True)}
+        response: Json = {**client.put_channel(name, request, dry_run=True)}
     except Refused as error:
         if error.status != 400:
             raise
-        raise SpecError([(found.field, found.message) for found in error.errors] or [("", str(error))]) from error
-    if answer.get("escalate"):
-        answer["escalate"]["to"] = escalation["to"]
-    stored = _stored(client, "channel", name)
-    changed = answer["changed_secrets"]
-    new = _with_marks(_only(answer, Channel), changed, answer["secrets"], "(new secret)")
-    old = stored and _with_marks(_only(stored, Channel), changed, stored["secrets"], "(secret)")
-    defaults = {key: value for key, value in _defaults(Channel).items() if new.get(key) is not None}
-    defaults |= {key: _defaults(record) for key in defaults.keys() & CHANNEL_KINDS.keys() if (record := record_in(key))}
+        raise SpecError([(problem.field, problem.message) for problem in error.errors] or [("", str(error))]) from error
+    if response.get("escalate"):
+        response["escalate"]["to"] = escalation["to"]
+    stored = _fetch_stored(client, "channel", name)
+    changed = response["changed_secrets"]
+    new = _mark_changed_secrets(_keep_writable(response, Channel), changed, response["secrets"], "(new secret)")
+    old = stored and _mark_changed_secrets(_keep_writable(stored, Channel), changed, stored["secrets"], "(secret)")
+    defaults = {key: value for key, value in _get_defaults(Channel).items() if new.get(key) is not None}
+    # The settings of each kind of channel, such as `mail`, have defaults of their own.
+    defaults |= {
+        key: _get_defaults(record) for key in defaults.keys() & CHANNEL_KINDS.keys() if (record := record_in(key))
+    }
     return Plan("channel", name, written, new, old, without_secrets(defaults))
 
 
-def _escalation(channel: Json) -> Json:
-    """Return the escalation in a channel's document. It names nobody if it is missing or malformed."""
+def _get_escalation(channel: Json) -> Json:
+    """Return the `escalate` field of a channel's document. If that is missing or malformed, its list `to` is empty."""
     match Escalation.expanded(channel.get("escalate")):
         case {"to": list(names), **rest}:
             return {**rest, "to": [str(name) for name in cast("list[object]", names)]}
@@ -187,44 +194,43 @@ def _escalation(channel: Json) -> Json:
             return {"to": []}
 
 
-def _with_marks(document: Json, changed: Iterable[str], present: Iterable[str], mark: str) -> Json:
-    """Return a channel with a mark in place of each secret that it has and that changes."""
+def _mark_changed_secrets(document: Json, changed: Iterable[str], present: Iterable[str], mark: str) -> Json:
+    """Put the text `mark` in place of each secret that is present and changes, so that the diff shows the change."""
     for path in set(changed) & set(present):
         kind, _, field = path.partition(".")
         document[kind] = {**document[kind], field: mark} if field else mark
     return document
 
 
-KINDS: Final[dict[str, _Kind]] = {
-    "group": _Kind(
-        _Group,
+KINDS: Final[dict[str, _KindHandler]] = {
+    "group": _KindHandler(
+        _GroupDocument,
         lambda client, name: client.group(check_group_name(name)),
         lambda client, name, new: client.define_group(name, new["max"], new.get("description") or ""),
         frozenset({"defined", "updated_at", "updated_by", "source", "running", "waiting"}),
     ),
-    "calendar": _Kind(
+    "calendar": _KindHandler(
         Calendar,
         lambda client, name: client.calendar(check_name(name)),
         Client.put_calendar,
         frozenset({"holiday_days", "events", "warnings"}),
     ),
-    "channel": _Kind(
+    "channel": _KindHandler(
         Channel,
         Client.channel,
         Client.put_channel,
         frozenset({"type", "target", "secrets", "changed_secrets", "fault", "unused", "updated_at", "updated_by"}),
     ),
-    "role": _Kind(
+    "role": _KindHandler(
         Role,
         lambda client, name: client.role(check_name(name)),
         Client.put_role,
         frozenset({"built_in", "updated_at", "updated_by"}),
     ),
-    "settings": _Kind(
+    "settings": _KindHandler(
         WrittenSettings,
         lambda client, _name: client.settings(),
         lambda client, _name, new: client.put_settings(new.get("env") or {}, timezone=new.get("timezone") or ""),
         frozenset({"former_timezones", "updated_at", "updated_by"}),
     ),
 }
-"""By the `kind` of a document."""

@@ -1,26 +1,23 @@
-"""`dkron calendar …`: times when jobs do not run."""
+"""Implements `dkron calendar`. A calendar is a named set of days and periods in which jobs don't run."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_argument
-from dkronpy.cli.base.output import Column, Field, Listing, plain
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.output import Column, Field, Listing, join_first, pluralize
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable
 from dkronpy.cli.base.terminal import show_blackout
 from dkronpy.client import NotFound
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Calendar
 
-_LISTS = ("days", "holidays", "blackouts")
-_MAX_SENT = 300_000
-"""Longer iCalendar files (characters) may be too large for a request."""
+_LIST_FIELDS = ("days", "holidays", "blackouts")
+_MAX_ICALENDAR_CHARS = 300_000
+"""A longer iCalendar file may be too large for a request."""
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -39,23 +36,15 @@ def add_commands(commands: Subcommands) -> None:
             "dkron calendar set closed --icalendar closed.ics --all-jobs true",
         ],
     )
-    change.add_argument(
-        "--day", dest="days", action="append", metavar="DAY", help="a day or a range of days; repeatable"
-    )
-    change.add_argument(
-        "--holiday",
-        dest="holidays",
-        action="append",
-        metavar="COUNTRY",
-        help="the public holidays of DE, DE-BY, …; repeatable",
-    )
+    add_repeatable(change, "--day", "DAY", "a day or a range of days", dest="days")
+    add_repeatable(change, "--holiday", "COUNTRY", "the public holidays of DE, DE-BY, …", dest="holidays")
     change.add_argument("--icalendar", metavar="FILE", help="the events in this file")
     change.add_argument("--timezone", metavar="ZONE", help="the time zone of the days (default: that of each job)")
     change.add_argument(
         "--all-jobs", choices=["true", "false"], help="whether it applies to every job, or only to jobs that name it"
     )
     change.add_argument("--description", metavar="TEXT")
-    change.add_argument("--clear", action="append", default=[], choices=[*_LISTS, "icalendar"], help="repeatable")
+    change.add_argument("--clear", action="append", default=[], choices=[*_LIST_FIELDS, "icalendar"], help="repeatable")
     delete = add_command(group, "delete", delete_calendar, "delete a calendar that no job uses")
     for command in (show, change, delete):
         command.add_argument("calendar", metavar="CALENDAR")
@@ -63,22 +52,21 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda calendar: calendar["name"], whole=True),
+        Column("NAME", "name", whole=True),
         Column("APPLIES TO", lambda calendar: "all jobs" if calendar["all_jobs"] else "jobs that name it"),
-        Column("EXCLUDES", lambda calendar: _excludes(calendar)),
-        Column("ZONE", lambda calendar: calendar["timezone"], rank=1),
-        Column("DESCRIPTION", lambda calendar: calendar["description"], rank=2),
+        Column("EXCLUDES", lambda calendar: _describe_exclusions(calendar)),
+        Column("ZONE", "timezone", rank=1),
+        Column("DESCRIPTION", "description", rank=2),
     ),
     ("name", "all_jobs", "timezone", "days", "holidays", "blackouts", "description"),
 )
 
 
-def list_calendars(context: Context, _arguments: Namespace) -> Exit:
+def list_calendars(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.calendars(), _LISTING, "No calendars.")
-    return Exit.OK
 
 
-def show_calendar(context: Context, arguments: Namespace) -> Exit:
+def show_calendar(context: Context, arguments: Namespace) -> None:
     calendar = context.client.calendar(arguments.calendar)
     events = calendar["icalendar"].upper().count("BEGIN:VEVENT")
     context.output.fields(
@@ -90,15 +78,14 @@ def show_calendar(context: Context, arguments: Namespace) -> Exit:
             Field("Time zone", calendar["timezone"] or "of each job"),
             Field("Days", "\n".join(calendar["days"])),
             Field("Holidays", ", ".join(calendar["holidays"])),
-            Field("Holiday dates", _range(calendar["holiday_days"])),
+            Field("Holiday dates", _describe_day_range(calendar["holiday_days"])),
             Field("iCalendar", f"{events} events" if events else ""),
             Field("Blackouts", "\n".join(show_blackout(blackout) for blackout in calendar["blackouts"])),
         ],
     )
-    return Exit.OK
 
 
-def set_calendar(context: Context, arguments: Namespace) -> Exit:
+def set_calendar(context: Context, arguments: Namespace) -> None:
     name = arguments.calendar
     try:
         old: dict[str, Any] = {**context.client.calendar(name)}
@@ -109,28 +96,27 @@ def set_calendar(context: Context, arguments: Namespace) -> Exit:
     if arguments.all_jobs:
         new["all_jobs"] = arguments.all_jobs == "true"
     if arguments.icalendar:
-        new["icalendar"] = _events(arguments.icalendar)
+        new["icalendar"] = _read_icalendar(arguments.icalendar)
     for key in arguments.clear:
-        new[key] = [] if key in _LISTS else ""
+        new[key] = [] if key in _LIST_FIELDS else ""
     calendar = context.client.put_calendar(name, new)
-    covered: dict[str, Any] = {**calendar}
-    context.output.done(calendar, f"Calendar {name} excludes {_excludes(calendar)}.{_next_events(covered)}")
-    for warning in covered.get("warnings", ()):
-        context.note(f"dkron: warning: {plain(warning['message'])}")
-    return Exit.OK
+    response: dict[str, Any] = {**calendar}
+    message = f"Calendar {name} excludes {_describe_exclusions(calendar)}."
+    context.output.done(calendar, message + _describe_next_events(response))
+    for warning in response.get("warnings", ()):
+        context.warn(f"warning: {warning['message']}")
 
 
-def delete_calendar(context: Context, arguments: Namespace) -> Exit:
+def delete_calendar(context: Context, arguments: Namespace) -> None:
     context.output.done(context.client.delete_calendar(arguments.calendar), f"Deleted calendar {arguments.calendar}.")
-    return Exit.OK
 
 
-def _events(file: str) -> str:
-    """Return the text of an iCalendar file. If it is too long for a request, return only what servers store of it."""
+def _read_icalendar(file: str) -> str:
+    """Read an iCalendar file. If it is too long for a request, reduce it to the parts that the server stores."""
     text = read_argument(file)
     if not text.strip():
         raise CommandError(f"{display_name(file)} is empty; --clear icalendar removes the events", Exit.USAGE)
-    if len(text) <= _MAX_SENT:
+    if len(text) <= _MAX_ICALENDAR_CHARS:
         return text
     from dkronpy.core.schedule import ScheduleError
     from dkronpy.core.schedule.calendar_events import parse_events
@@ -138,26 +124,25 @@ def _events(file: str) -> str:
     from dkronpy.core.schedule.zones import zone
 
     try:
-        parse_events(text, zone("UTC"))  # the server would count the lines of the shorter text
+        # Validate here, because the line numbers in the server's errors would refer to the reduced text.
+        parse_events(text, zone("UTC"))
     except ScheduleError as error:
         raise CommandError(f"{file}: {error}", Exit.USAGE) from error
     return shortened(text)
 
 
-def _next_events(answer: dict[str, Any]) -> str:
-    """Return a line with the number of events and the next ones, if the answer has them."""
-    events = answer.get("events")
+def _describe_next_events(response: dict[str, Any]) -> str:
+    """Return a line with the number of events and the next ones, if the response has them."""
+    events = response.get("events")
     if not events or not events["next"]:
         return ""
-    shown = [f"{each['start'][:16].replace('T', ' ')} {each['summary']}".strip() for each in events["next"]]
-    count = "1 event" if events["count"] == 1 else f"{events['count']} events"
-    return f"\nIt has {count}. Next: {'; '.join(shown)}"
+    shown = [f"{event['start'][:16].replace('T', ' ')} {event['summary']}".strip() for event in events["next"]]
+    return f"\nIt has {pluralize(events['count'], 'event')}. Next: {'; '.join(shown)}"
 
 
-def _excludes(calendar: Calendar) -> str:
-    days = calendar["days"]
+def _describe_exclusions(calendar: Calendar) -> str:
     parts = [
-        ", ".join(days[:3]) + (f" and {len(days) - 3} more" if len(days) > 3 else ""),
+        join_first(calendar["days"], 3),
         f"holidays of {', '.join(calendar['holidays'])}" if calendar["holidays"] else "",
         "iCalendar events" if calendar["icalendar"] else "",
         "blackouts" if calendar["blackouts"] else "",
@@ -165,5 +150,5 @@ def _excludes(calendar: Calendar) -> str:
     return "; ".join(filter(None, parts)) or "nothing"
 
 
-def _range(days: list[str]) -> str:
+def _describe_day_range(days: list[str]) -> str:
     return f"{len(days)} days, {days[0]} to {days[-1]}" if days else ""

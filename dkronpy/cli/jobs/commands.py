@@ -1,34 +1,33 @@
-"""`dkron job …`: list, show, change and explain jobs."""
+"""Defines `dkron job`, and implements its subcommands that list, show, change and explain jobs.
+
+A fire is a time at which a job is due. A shadow is a job whose fires are recorded but start nothing."""
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Field, Format, Listing, pairs, state_style
-from dkronpy.cli.base.parser import add_command, add_group, add_pairs, count, when
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, count, when
 from dkronpy.cli.base.terminal import show_relative, show_time
 from dkronpy.cli.jobs.details import job_fields, job_state, parents
 from dkronpy.cli.jobs.schedules import fire_listing
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterable
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Explanation, Job, NearbyFire
 
-_VERDICTS = {
+_VERDICT_STYLES = {
     **dict.fromkeys(("ran", "will_run"), "green"),
     **dict.fromkeys(("skipped", "will_not_run", "undecided"), "yellow"),
     **dict.fromkeys(("missed", "no_job"), "red"),
     "in_flight": "cyan",
 }
-_AROUND: Final = 2
+_NEARBY_FIRE_COUNT: Final = 2
 """How many fires `explain` describes before and after the time."""
-_SECTIONS: Final = {
+_HELP_SECTIONS: Final = {
     "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "take"),
     "to run them": ("run", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
@@ -37,7 +36,7 @@ _SECTIONS: Final = {
 
 
 def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "job", "define, run and watch jobs", sections=_SECTIONS)
+    group = add_group(commands, "job", "define, run and watch jobs", sections=_HELP_SECTIONS)
 
     listing = add_command(
         group,
@@ -119,7 +118,7 @@ def add_commands(commands: Subcommands) -> None:
     )
 
 
-def _last(job: Job) -> str | None:
+def _get_last_result_time(job: Job) -> str | None:
     ends = (job["last_success"], job["last_error"], job.get("last_missed"))
     return max(filter(None, ends), key=datetime.fromisoformat, default=None)
 
@@ -127,11 +126,11 @@ def _last(job: Job) -> str | None:
 def job_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("NAME", lambda job: job["name"], whole=True),
+            Column("NAME", "name", whole=True),
             Column("STATE", job_state, style=state_style),
-            Column("SCHEDULE", lambda job: _schedules(job) or parents(job), rank=1, least=12),
+            Column("SCHEDULE", lambda job: _format_schedules(job) or parents(job), rank=1, least=12),
             Column("NEXT", lambda job: show_relative(None if job["disabled"] else job["next"], now), rank=2),
-            Column("LAST", lambda job: show_relative(_last(job), now), rank=3),
+            Column("LAST", lambda job: show_relative(_get_last_result_time(job), now), rank=3),
             Column("CHECK", lambda job: job.get("check", ""), rank=4, style=state_style),
             Column("OK", lambda job: str(job["success_count"]), rank=4, right=True),
             Column(
@@ -141,11 +140,11 @@ def job_listing(now: datetime) -> Listing:
                 right=True,
                 style=lambda text: "red" if text != "0" else "",
             ),
-            Column("ZONE", lambda job: job["timezone"], rank=5),
+            Column("ZONE", "timezone", rank=5),
             Column("TAGS", lambda job: pairs(job["tags"]), rank=6),
-            Column("EXECUTOR", lambda job: job["executor"], rank=7),
-            Column("OWNER", lambda job: job["owner"], rank=8),
-            Column("COMMAND", _command, rank=9, least=20),
+            Column("EXECUTOR", "executor", rank=7),
+            Column("OWNER", "owner", rank=8),
+            Column("COMMAND", _get_command, rank=9, least=20),
         ),
         (
             *("name", "status", "disabled", "running", "schedule", "timezone", "next"),
@@ -155,24 +154,21 @@ def job_listing(now: datetime) -> Listing:
     )
 
 
-def _schedules(job: Job) -> str:
-    """Return the job's schedules on one line."""
+def _format_schedules(job: Job) -> str:
     more = [entry["schedule"] for entry in job.get("schedules", ())]
     return ", ".join(filter(None, (job["schedule"], *more)))
 
 
-def _command(job: Job) -> str:
+def _get_command(job: Job) -> str:
     """Return what the job runs: a command, or a request's URL."""
     config = job["executor_config"] or {}
     return config.get("command") or config.get("url", "")
 
 
-def list_jobs(context: Context, arguments: Namespace) -> Exit:
+def list_jobs(context: Context, arguments: Namespace) -> None:
     query = {
         **({"q": arguments.search} if arguments.search else {}),
-        **({"status": arguments.status} if arguments.status else {}),
-        **({"disabled": arguments.disabled} if arguments.disabled else {}),
-        **({"shadow": arguments.shadow} if arguments.shadow else {}),
+        **{name: value for name in ("status", "disabled", "shadow") if (value := getattr(arguments, name))},
         **{f"tags[{key}]": value for key, value in arguments.tag},
         **{f"metadata[{key}]": value for key, value in arguments.metadata},
         **({"_sort": arguments.sort} if arguments.sort else {}),
@@ -180,81 +176,72 @@ def list_jobs(context: Context, arguments: Namespace) -> Exit:
     }
     empty = "No jobs match." if query else "No jobs yet. To create some: dkron apply FILE"
     context.output.rows(context.client.jobs(query), job_listing(context.now), empty)
-    return Exit.OK
 
 
-def show_job(context: Context, arguments: Namespace) -> Exit:
+def show_job(context: Context, arguments: Namespace) -> None:
     job = context.client.job(arguments.name)
     detailed = context.output.form is Format.PRETTY and "silenced" in job  # servers of version 0.2 have no silences
     context.output.fields(job, job_fields(job, context.now, context.client.silences(job["name"]) if detailed else ()))
-    return Exit.OK
 
 
-def delete_jobs(context: Context, arguments: Namespace) -> Exit:
-    deleted: list[Job] = []
-    try:
-        for name in arguments.names:
-            deleted.append(context.client.delete_job(name))  # noqa: PERF401  # report those deleted before an error
-    finally:
-        context.output.done(deleted, "\n".join(f"Deleted job {job['name']}." for job in deleted))
-    return Exit.OK
+def delete_jobs(context: Context, arguments: Namespace) -> None:
+    context.output.print_each(
+        map(context.client.delete_job, arguments.names), lambda job: f"Deleted job {job['name']}."
+    )
 
 
-def take_job(context: Context, arguments: Namespace) -> Exit:
+def take_job(context: Context, arguments: Namespace) -> None:
+    """Detach a job from the directory of files on the servers that defines it, so that the API may change it."""
     job = context.client.take_job(arguments.name)
     context.output.done(job, f"Job {job['name']} no longer follows the job directory.")
-    return Exit.OK
 
 
-def toggle_job(context: Context, arguments: Namespace) -> Exit:
+def toggle_job(context: Context, arguments: Namespace) -> None:
     job = context.client.toggle_job(arguments.name)
     context.output.done(job, f"{'Disabled' if job['disabled'] else 'Enabled'} job {job['name']}.")
-    return Exit.OK
 
 
-def next_fires(context: Context, arguments: Namespace) -> Exit:
+def next_fires(context: Context, arguments: Namespace) -> None:
     fires = context.client.next_fires(arguments.name, arguments.count)
     context.output.rows(fires, fire_listing(context.now), f"{arguments.name} has no upcoming fires.")
-    return Exit.OK
 
 
-def _nearby(fires: Iterable[NearbyFire]) -> str:
+def _format_nearby_fires(fires: Iterable[NearbyFire]) -> str:
     return "\n".join(f"{show_time(fire['at'])}  {fire['explanation']}" for fire in fires)
 
 
-def _told(answer: Explanation) -> Iterable[Field]:
-    if told := answer.get("told"):  # servers up to 0.3.0 don't say
-        yield Field("Who was told", told["about"])
-        for one in told["receivers"]:
-            label = one["channel"] or ("not known" if one["state"] == "unknown" else "nobody")
-            yield Field(f"  {label}", one["explanation"], "red" if one["state"] == "undelivered" else "")
+def _describe_recipients(explanation: Explanation) -> Iterable[Field]:
+    if notified := explanation.get("told"):  # servers up to 0.3.0 omit the field
+        yield Field("Who was told", notified["about"])
+        for recipient in notified["receivers"]:
+            label = recipient["channel"] or ("not known" if recipient["state"] == "unknown" else "nobody")
+            yield Field(f"  {label}", recipient["explanation"], "red" if recipient["state"] == "undelivered" else "")
 
 
-def explain_job(context: Context, arguments: Namespace) -> Exit:
-    answer = context.client.explain(arguments.name, arguments.at, minute=True, around=_AROUND)
-    definition = answer["definition"] or {}
-    known = answer["definition_since"]
-    since = f"since {show_time(known)}, by {answer['definition_by']}" if known else ""
-    verdict = answer["verdict"].replace("_", " ")
+def explain_job(context: Context, arguments: Namespace) -> None:
+    explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
+    definition = explanation["definition"] or {}
+    defined_at = explanation["definition_since"]
+    since = f"since {show_time(defined_at)}, by {explanation['definition_by']}" if defined_at else ""
+    verdict = explanation["verdict"].replace("_", " ")
     context.output.fields(
-        answer,
+        explanation,
         [
-            Field("Job", answer["job"]),
-            Field("At", show_time(answer["at"])),
-            Field("Verdict", verdict, _VERDICTS.get(answer["verdict"], "")),
-            Field("Because", answer["explanation"]),
-            *_told(answer),
-            Field("Before", _nearby(answer.get("before", ()))),  # servers of version 0.1 don't say
-            Field("After", _nearby(answer.get("after", ()))),
-            Field("Due", show_time(answer["fire_time"])),
-            Field("Next after", show_time(answer["next"])),
+            Field("Job", explanation["job"]),
+            Field("At", show_time(explanation["at"])),
+            Field("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
+            Field("Because", explanation["explanation"]),
+            *_describe_recipients(explanation),
+            Field("Before", _format_nearby_fires(explanation.get("before", ()))),  # 0.1.0 omits the field
+            Field("After", _format_nearby_fires(explanation.get("after", ()))),
+            Field("Due", show_time(explanation["fire_time"])),
+            Field("Next after", show_time(explanation["next"])),
             Field("Definition", since),
             Field("  Schedule", definition.get("schedule", "")),
             Field("  Time zone", definition.get("timezone", "")),
             Field(
                 "Executions",
-                "\n".join(f"{execution['id']}  {execution['state']}" for execution in answer["executions"]),
+                "\n".join(f"{execution['id']}  {execution['state']}" for execution in explanation["executions"]),
             ),
         ],
     )
-    return Exit.OK

@@ -1,23 +1,20 @@
-"""`dkron config …`: check or show a job directory, without a server."""
+"""Implements `dkron config`, which checks or prints a job directory without a server. A job directory defines jobs in
+the configuration format of dsari, another scheduler."""
 
 from __future__ import annotations
 
 import time
+from argparse import Namespace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.output import plain
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.features.dsari.jobs import Content
 
-_MORE = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
+_HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -27,7 +24,7 @@ def add_commands(commands: Subcommands) -> None:
         "check",
         check_config,
         "check a job directory, as a server with --job-dir does",
-        more=f"{_MORE}\nReports every problem with its place, and warns of unknown keys.",
+        more=f"{_HELP_DETAILS}\nReports every problem with its place, and warns of unknown keys.",
         examples=["dkron config check /etc/dsari --strict"],
     )
     check.add_argument("--strict", action="store_true", help="treat warnings as errors")
@@ -36,7 +33,7 @@ def add_commands(commands: Subcommands) -> None:
         "dump",
         dump_config,
         "show the jobs that a directory defines",
-        more=f"{_MORE}\nThe output can be passed to `dkron job apply`.",
+        more=f"{_HELP_DETAILS}\nThe output can be passed to `dkron job apply`.",
         examples=["dkron config dump /etc/dsari --raw --format json"],
     )
     dump.add_argument("--raw", action="store_true", help="show the merged files instead of the jobs")
@@ -44,28 +41,26 @@ def add_commands(commands: Subcommands) -> None:
         command.add_argument("directory", metavar="DIR", nargs="?", type=Path)
 
 
-def check_config(context: Context, arguments: Namespace) -> Exit:
-    content = _read(arguments)
+def check_config(context: Context, arguments: Namespace) -> None:
+    content = _read_directory(arguments)
     warnings = [str(warning) for warning in content.warnings]
     for warning in warnings:
-        context.note(f"dkron: {plain(warning)}")
+        context.warn(warning)
     if arguments.strict and warnings:
         raise CommandError("the warnings above are errors with --strict", Exit.USAGE)
     files, groups = content.merged.files, content.config.groups
     counts = {"files": len(files), "jobs": len(content.jobs), "concurrency_groups": len(groups)}
     summary = ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in counts.items())
     context.output.done(counts | {"warnings": warnings}, summary)
-    return Exit.OK
 
 
-def dump_config(context: Context, arguments: Namespace) -> Exit:
-    content = _read(arguments)
+def dump_config(context: Context, arguments: Namespace) -> None:
+    content = _read_directory(arguments)
     jobs = [document.value for document in content.documents]
     context.output.data(content.merged.values if arguments.raw else jobs)
-    return Exit.OK
 
 
-def _read(arguments: Namespace) -> Content:
+def _read_directory(arguments: Namespace) -> Content:
     """Read and check the directory. Raises CommandError with every problem."""
     from dkronpy.features.dsari.config_files import default_directory
     from dkronpy.features.dsari.jobs import load

@@ -2,26 +2,22 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Sequence
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.output import plain
-from dkronpy.cli.base.parser import add_command, add_escalation, add_pairs
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command, add_escalation, add_pairs, add_repeatable
 from dkronpy.cli.base.terminal import show_relative
 from dkronpy.cli.jobs.apply import InvalidJob, check_job, print_changes
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Sequence
-    from datetime import datetime
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Applied, Executor, Job
 
-_OPTIONS: Final = {
+_OPTIONS_BY_FIELD: Final = {
     "name": "NAME",
     "schedule": "--schedule",
     "depends_on": "--after",
@@ -41,8 +37,8 @@ _OPTIONS: Final = {
     "notify.escalate": "--escalate-to",
     "shadow": "--shadow",
 }
-"""The option that sets each field of the job."""
-_MORE: Final = """\
+"""Translates the fields in the server's errors back to options. The first matching prefix counts."""
+_HELP_DETAILS: Final = """\
 The command runs as in a crontab, through /bin/sh. A job without --schedule and
 --after only runs when you start it.
 
@@ -64,7 +60,7 @@ def add_commands_to(group: Subcommands) -> None:
         "create",
         create_job,
         "create a job",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=[
             "dkron job create backup --schedule '0 2 * * *' --command 'tar -czf /backup/$(date +%a).tgz /home'",
             "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
@@ -80,9 +76,7 @@ def add_commands_to(group: Subcommands) -> None:
     add_pairs(create, "--option", "an option of the executor", "NAME=VALUE")
     starts = create.add_mutually_exclusive_group()
     starts.add_argument("--schedule", metavar="SCHEDULE", help="when it runs, such as '0 2 * * *' or '@every 5m'")
-    starts.add_argument(
-        "--after", metavar="JOB", action="append", help="run it after each success of this job; repeatable"
-    )
+    add_repeatable(starts, "--after", "JOB", "run it after each success of this job")
     create.add_argument("--timezone", metavar="ZONE", help="of the schedule, such as Europe/Berlin (default: servers')")
     add_pairs(create, "--tag", "run it only on nodes with this tag; role=web:1 means on one of them")
     add_pairs(create, "--env", "an environment variable")
@@ -92,9 +86,7 @@ def add_commands_to(group: Subcommands) -> None:
     )
     create.add_argument("--retries", metavar="NUMBER", help="how often to try again after a failure (default: 0)")
     create.add_argument("--owner", metavar="TEXT", help="who looks after it")
-    create.add_argument(
-        "--notify", metavar="CHANNEL", action="append", help="who is told when it fails and recovers; repeatable"
-    )
+    add_repeatable(create, "--notify", "CHANNEL", "who is told when it fails and recovers")
     create.add_argument(
         "--notify-after", metavar="NUMBER|DURATION", help="only tell after so many failures in a row, or after so long"
     )
@@ -108,65 +100,67 @@ def add_commands_to(group: Subcommands) -> None:
     create.add_argument("--dry-run", action="store_true", help="only check it, and show the job and its next fires")
 
 
-def create_job(context: Context, arguments: Namespace) -> Exit:
-    name, executor = arguments.name, _executor(context, arguments.executor)
+def create_job(context: Context, arguments: Namespace) -> None:
+    name, executor = arguments.name, _fetch_executor(context, arguments.executor)
     files = SecretFiles(context, name)
-    job = _definition(
-        arguments, files.read("--option", arguments.option, _types(executor)), files.read("--env", arguments.env, {})
+    job = _build_definition(
+        arguments,
+        files.read("--option", arguments.option, _get_option_types(executor)),
+        files.read("--env", arguments.env, {}),
     )
-    exists = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
+    exists_error = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
     try:
-        checked = check_job(context, job, [*files.secrets])
+        preview = check_job(context, job, [*files.secrets])
     except InvalidJob as error:
         if files.secrets and any(field == "secrets" for field, _ in error.errors):
-            old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
-            raise CommandError(f"{old}: upgrade it, or use `dkron secret set`") from error
-        problems = tuple(f"{_option(field)}: {message}" for field, message in error.errors)
+            too_old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
+            raise CommandError(f"{too_old}: upgrade it, or use `dkron secret set`") from error
+        problems = tuple(f"{_find_option(field)}: {message}" for field, message in error.errors)
         raise CommandError(f"job {name} was not created", Exit.USAGE, problems) from error
-    if "problem" in checked:
-        raise CommandError(f"job {name} was not created: {checked['problem']}")
-    if checked["action"] != "created":
-        raise exists
+    if "problem" in preview:
+        raise CommandError(f"job {name} was not created: {preview['problem']}")
+    if preview["action"] != "created":
+        raise exists_error
     if arguments.dry_run:
-        print_changes(context, [checked], detailed=True)
+        print_changes(context, [preview], detailed=True)
         for secret, new in files.secrets.items():
             context.note(f"dkron: {new.option} would be in the secret {secret}")
-        return Exit.OK
+        return
     try:
         with files.stored():
             created = context.client.put_job(job, create=True)
     except Conflict as error:
-        raise exists from error
-    then = _next_run(created, arguments.after, checked, context.now)
+        raise exists_error from error
+    next_run = _describe_next_run(created, arguments.after, preview, context.now)
     if executor is not None and not executor["nodes"]:
         context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
     shadow = created.get("shadow")
-    step = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
+    hint = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
     secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
-    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {then}\n{secrets}{step}")
-    for warning in checked.get("warnings", ()):
-        context.note(plain(f"dkron: warning: {_option(warning['field'])}: {warning['message']}"))
-    return Exit.OK
+    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {next_run}\n{secrets}{hint}")
+    for warning in preview.get("warnings", ()):
+        context.warn(f"warning: {_find_option(warning['field'])}: {warning['message']}")
 
 
-def _executor(context: Context, name: str) -> Executor | None:
-    """Return the job's executor, unless every node has it."""
+def _fetch_executor(context: Context, name: str) -> Executor | None:
+    """Return the description of an executor, the plug-in that runs a job; None for `shell`, which every node has."""
     try:
         return None if name == "shell" else context.client.executor(name)
-    except NotFound:  # the check of the job says more
+    except NotFound:  # validating the job gives a better error
         return None
 
 
-def _types(executor: Executor | None) -> dict[str, str]:
-    """Return the types of an executor's options. Servers up to 0.2.0 call the key of ssh a text."""
+def _get_option_types(executor: Executor | None) -> dict[str, str]:
+    """Return the type of each of an executor's options."""
     if executor is None:
         return {}
     types: dict[str, str] = {option["name"]: option["type"] for option in executor["options"]}
+    # Servers up to 0.2.0 declare the private key of the ssh executor as plain text.
     return {**types, "key": "key"} if executor["name"] == "ssh" else types
 
 
-def _definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:
-    """Return the job that the arguments describe. `options` and `env` stand for --option and --env."""
+def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:
+    """Build the job from the arguments. `options` and `env` are --option and --env, with each @FILE resolved."""
     given = {
         "name": arguments.name,
         "schedule": arguments.schedule or (None if arguments.after else "@manually"),
@@ -196,26 +190,28 @@ def _definition(arguments: Namespace, options: dict[str, str], env: dict[str, st
         *((path.split("."), value) for path, value in arguments.set),
     ):
         if value is not None:
-            *above, field = path
-            inside = job
-            for part in above:
-                if not isinstance(inside.get(part), dict):
-                    inside[part] = {}
-                inside = inside[part]
-            inside[field] = value
+            *parent_keys, field = path
+            target = job
+            for part in parent_keys:
+                if not isinstance(target.get(part), dict):
+                    target[part] = {}
+                target = target[part]
+            target[field] = value
     return job
 
 
-def _option(field: str) -> str:
+def _find_option(field: str) -> str:
     """Return the option that sets a field."""
-    executor, _, option = field.partition(".")
-    return next(
-        (option for ours, option in _OPTIONS.items() if f"{field}.".startswith(f"{ours}.")),
-        f"--option {option}" if executor == "executor_config" and option else f"--set {field}" if field else "the job",
-    )
+    for path, option in _OPTIONS_BY_FIELD.items():
+        if f"{field}.".startswith(f"{path}."):
+            return option
+    section, _, name = field.partition(".")
+    if section == "executor_config" and name:
+        return f"--option {name}"
+    return f"--set {field}" if field else "the job"
 
 
-def _next_run(job: Job, parents: Sequence[str] | None, checked: Applied, now: datetime) -> str:
+def _describe_next_run(job: Job, parents: Sequence[str] | None, preview: Applied, now: datetime) -> str:
     """Say when a new job will run, and where unless that depends on tags."""
     if job["disabled"]:
         return f"It is disabled: `dkron job toggle {job['name']}` enables it."
@@ -224,8 +220,8 @@ def _next_run(job: Job, parents: Sequence[str] | None, checked: Applied, now: da
     runs = "would run" if job.get("shadow") else "runs"
     if parents:
         return f"It {runs}{where} after {' and '.join(parents)}."
-    if fires := checked.get("fires", {}).get("new"):
+    if fires := preview.get("fires", {}).get("new"):
         return f"It {runs}{where} at {fires[0]['local'].replace('T', ' ')}, {show_relative(fires[0]['time'], now)}."
     if job.get("shadow"):
         return "It has no fires."
-    return f"It only runs when you start it{where and ','}{where}."
+    return f"It only runs when you start it,{where}." if where else "It only runs when you start it."

@@ -1,18 +1,17 @@
-"""A job for people: its state, its parents, and everything that it says."""
+"""Describes a job's definition and state in readable text, for `dkron job show`, `dkron job list` and reports."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.output import Field, pairs, state_style
-from dkronpy.cli.base.terminal import show_blackout, show_escalation, show_relative, show_time
+from dkronpy.cli.base.terminal import format_moment, show_blackout, show_escalation
 from dkronpy.core.values.units import show_span
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-    from datetime import datetime
-    from typing import Any
-
     from dkronpy.client import GraphJob, Job, Silence
 
 
@@ -28,11 +27,13 @@ def job_state(job: Job) -> str:
 
 def idle_state(job: Job | GraphJob) -> str:
     """Return why a job doesn't run, or else how its newest run ended."""
-    return "disabled" if job["disabled"] else "shadow" if job.get("shadow") else job["status"] or "never ran"
+    if job["disabled"]:
+        return "disabled"
+    return "shadow" if job.get("shadow") else job["status"] or "never ran"
 
 
 def parents(job: Job) -> str:
-    """Return the job's parents on one line."""
+    """Name on one line the parent jobs, whose runs trigger this job."""
     depends_on = job.get("depends_on")
     if not depends_on:
         return f"after {job['parent_job']}" if job["parent_job"] else ""
@@ -43,12 +44,9 @@ def parents(job: Job) -> str:
 
 
 def job_fields(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> list[Field]:
-    """Return all that a job says and how it does, except what goes without saying. `silences` are those that name
-    it."""
-
-    def both(text: str | None) -> str:
-        return f"{show_time(text)} ({show_relative(text, now)})" if text else ""
-
+    """Return the lines of `dkron job show`. Most defaults are left out. `silences` are the silences that name the
+    job."""
+    with_age = partial(format_moment, now=now)
     state, check = job_state(job), job.get("check", "")
     removed, outage = job.get("removed_from"), job.get("outage")
     problem = outage and ("blocked by a job above it" if outage.get("blocked") else outage["problem"])
@@ -57,60 +55,61 @@ def job_fields(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> lis
         Field("Name", job["name"]),
         Field("Display name", job["displayname"]),
         Field("State", state, state_style(state)),
-        Field("Broken", f"{problem}, since {both(outage['since'])}" if outage else "", "red"),
+        Field("Broken", f"{problem}, since {with_age(outage['since'])}" if outage else "", "red"),
         Field("Flaps", "yes: it keeps failing and working again" if job.get("flapping") else "", "yellow"),
         Field("Waits for", f"{', '.join(broken)} to work again" if (broken := job.get("blocked_by")) else "", "red"),
-        *_silenced(job, silences, now),
+        *_describe_job_silences(job, silences, now),
         Field("Shadow", "yes: its fires are recorded, but nothing starts" if job.get("shadow") else ""),
-        Field("Removed from", f"{removed}, {both(job['updated_at'])}" if removed else ""),
+        Field("Removed from", f"{removed}, {with_age(job['updated_at'])}" if removed else ""),
         Field("Defined by", "" if removed else job.get("source", "")),
         Field("Check", check, state_style(check)),
-        *_when(job),
-        Field("Next", "" if job["disabled"] else both(job["next"])),
-        Field("Last success", both(job["last_success"])),
-        Field("Last failure", both(job["last_error"])),
-        Field("Last missed", both(job.get("last_missed"))),
+        *_describe_schedule(job),
+        Field("Next", "" if job["disabled"] else with_age(job["next"])),
+        Field("Last success", with_age(job["last_success"])),
+        Field("Last failure", with_age(job["last_error"])),
+        Field("Last missed", with_age(job.get("last_missed"))),
         Field("Executions", f"{job['success_count']} succeeded, {job['error_count']} failed{missed}"),
         Field("Usually takes", "" if (usual := job.get("usual_seconds")) is None else show_span(usual)),
         Field("Owner", " ".join(filter(None, (job["owner"], f"<{job['owner_email']}>" if job["owner_email"] else "")))),
-        *_notified(job.get("notify") or {}),
+        *_describe_notifications(job.get("notify") or {}),
         Field("Tags", pairs(job["tags"])),
         Field("Metadata", pairs(job["metadata"])),
         Field("Executor", job["executor"]),
         *(Field(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
         *(Field(f"Processor {name}", pairs(config) or "on") for name, config in (job["processors"] or {}).items()),
-        *(Field(f"Parameter {each['name']}", _parameter(each)) for each in job.get("parameters", ())),
-        *_limits(job),
+        *(Field(f"Parameter {each['name']}", _describe_parameter(each)) for each in job.get("parameters", ())),
+        *_describe_run_policies(job),
         Field("Dependents", ", ".join(job["dependent_jobs"] or ())),
         Field("Ephemeral", "yes: deleted after its first success" if job["ephemeral"] else ""),
-        Field("Starts at", both(job["starts_at"])),
-        Field("Expires at", both(job["expires_at"])),
-        Field("Created", both(job["created_at"])),
-        Field("Changed", both(job["updated_at"]) if job["updated_at"] != job["created_at"] else ""),
+        Field("Starts at", with_age(job["starts_at"])),
+        Field("Expires at", with_age(job["expires_at"])),
+        Field("Created", with_age(job["created_at"])),
+        Field("Changed", with_age(job["updated_at"]) if job["updated_at"] != job["created_at"] else ""),
         Field("Notes", job.get("notes", "").strip()),
     ]
 
 
-def _silenced(job: Job, silences: Sequence[Silence], now: datetime) -> Iterator[Field]:
-    """Yield the job's silences. Those of nodes and of all channels can cover it without naming it."""
-    from dkronpy.cli.alerts.silences import silence_fields  # `dkron job list` starts without it
+def _describe_job_silences(job: Job, silences: Sequence[Silence], now: datetime) -> Iterator[Field]:
+    """Yield the silences, which hold back the job's notifications, and who has acknowledged its failure."""
+    from dkronpy.cli.alerts.silences import silence_fields  # imported late, to keep `dkron job list` fast
 
     yield from silence_fields(silences, now)
+    # The silence of a node or of all channels can cover the job without naming it.
     if not any(silence["active"] for silence in silences):
-        yield Field("Taken", f"by {taker}" if (taker := job.get("taken_by")) else "", "yellow")
+        yield Field("Taken", f"by {user}" if (user := job.get("taken_by")) else "", "yellow")
         yield Field("Silenced", "yes: see dkron silence list" if job.get("silenced") else "", "yellow")
 
 
-def _when(job: Job) -> Iterator[Field]:
-    """Yield when the job is due."""
-    more = [
+def _describe_schedule(job: Job) -> Iterator[Field]:
+    extra_schedules = [
         "  ".join(filter(None, (entry["schedule"], entry.get("timezone", ""), pairs(entry.get("env")))))
         for entry in job.get("schedules", ())
     ]
-    yield Field("Schedule", "\n".join(filter(None, (job["schedule"], *more))))
+    yield Field("Schedule", "\n".join(filter(None, (job["schedule"], *extra_schedules))))
     yield Field("Time zone", job["timezone"])
     yield Field("Spread", f"by up to {spread}" if (spread := job.get("spread", "0s")) != "0s" else "")
     if job.get("hash", "independent") != "independent":
+        # `H` in a schedule stands for a value that is derived from a hash of the job's name.
         yield Field("H is hashed", f"as {job['hash']} does")
     yield Field("Hashed name", job.get("hash_id", ""))
     yield Field("Calendars", ", ".join(job.get("calendars", ())))
@@ -120,8 +119,8 @@ def _when(job: Job) -> Iterator[Field]:
     yield Field("Runs after", parents(job).removeprefix("after ") + window)
 
 
-def _limits(job: Job) -> Iterator[Field]:
-    """Yield how runs wait, repeat and end."""
+def _describe_run_policies(job: Job) -> Iterator[Field]:
+    """Yield the job's settings for concurrency, queueing, retries, deadlines and retention."""
     retry, catchup = job["retry"], job["catchup"]
     wait = f"after {retry['initial']} × {retry['factor']:g} up to {retry['maximum']}"
     overlap = job["concurrency"] or "allow"
@@ -137,20 +136,20 @@ def _limits(job: Job) -> Iterator[Field]:
     yield Field("Keeps", pairs({name: value for name, value in (job.get("retention") or {}).items() if value}))
 
 
-def _notified(notify: dict[str, Any]) -> Iterator[Field]:
-    """Yield who is told about the job, of what, and when."""
+def _describe_notifications(notify: dict[str, Any]) -> Iterator[Field]:
+    """Yield which channels are notified about the job, of which events, and when."""
     if not notify:
         return
-    who = "matching or default channels" if notify["to"] is None else ", ".join(notify["to"]) or "nobody"
-    every = f", again after {notify['every']}" if notify["every"] != "0s" else ""
-    yield Field("Notifies", f"{who}: {', '.join(notify['on'])}{every}")
+    channels = "matching or default channels" if notify["to"] is None else ", ".join(notify["to"]) or "nobody"
+    reminder = f", again after {notify['every']}" if notify["every"] != "0s" else ""
+    yield Field("Notifies", f"{channels}: {', '.join(notify['on'])}{reminder}")
     if (after := notify.get("after", "")) not in ("", "1"):
         yield Field("Tells after", f"{after} failures in a row" if after.isdecimal() else f"it is broken for {after}")
     yield Field("Level", "urgent: quiet times and limits don't apply" if notify.get("level") == "urgent" else "")
     yield Field("Escalates", show_escalation(notify.get("escalate")))
 
 
-def _parameter(parameter: dict[str, Any]) -> str:
+def _describe_parameter(parameter: dict[str, Any]) -> str:
     """Return a parameter on one line: its type, choices, default and description."""
     choices = f" of {', '.join(parameter['choices'])}" if parameter["choices"] else ""
     default = ", required" if parameter["default"] is None else f", default {parameter['default']!r}"

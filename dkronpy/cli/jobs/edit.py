@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 import json
+from argparse import Namespace
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.jobs.apply import InvalidJob, check_job, difference, print_changes
 from dkronpy.client import Conflict, Job
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Applied
 
-_MORE: Final = """\
+_HELP_DETAILS: Final = """\
 Opens the job as YAML in $VISUAL or $EDITOR, else in vi or nano. When you save
 and close the file, the server checks the job. If it has errors, or if someone
 else has changed it in the meantime, the editor opens again and says so."""
-_INTRO: Final = (
+_EDITOR_INSTRUCTIONS: Final = (
     "Save and close this file to change the job. If you leave it unchanged or empty, nothing happens.",
     "Fields that are not here have their defaults; docs/jobs.md lists them all.",
 )
-_SHADOW: Final = "The job stays a shadow unless you write `shadow: false`."
+_SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`."
 
 
 def add_commands_to(group: Subcommands) -> None:
@@ -36,56 +33,56 @@ def add_commands_to(group: Subcommands) -> None:
         "edit",
         edit_job,
         "change a job in an editor",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=["dkron job edit backup", "EDITOR='code --wait' dkron job edit backup"],
     )
     edit.add_argument("name", metavar="JOB")
 
 
-def edit_job(context: Context, arguments: Namespace) -> Exit:
+def edit_job(context: Context, arguments: Namespace) -> None:
     from dkronpy.cli.base.draft import EditedFile
     from dkronpy.cli.base.yaml_output import to_yaml
 
     job, etag = context.client.read_job(arguments.name)
-    name = job["name"]  # the argument can be the job's name in dsari
+    name = job["name"]  # the argument may be the former name of an imported job
     if job["source"]:
         fix = f"Change it there, or take it over: dkron job take {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
-    remarks = (*_INTRO, _SHADOW) if job.get("shadow") else _INTRO
+    remarks = (*_EDITOR_INSTRUCTIONS, _SHADOW_REMARK) if job.get("shadow") else _EDITOR_INSTRUCTIONS
     with EditedFile(context, name, to_yaml(written_fields(job))) as draft:
         while draft.edit(remarks):
             try:
-                change = _write(context, name, draft.text, etag)
+                change = _save_job(context, name, draft.text, etag)
             except InvalidJob as error:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
             except Conflict:
-                before, (job, etag) = job, context.client.read_job(name)
-                remarks = tuple(_conflict(before, job))
+                before = job
+                job, etag = context.client.read_job(name)
+                remarks = tuple(_describe_conflict(before, job))
             else:
                 print_changes(context, [change], detailed=True)
-                return Exit.OK
+                return
         if draft.unsaved:
             raise CommandError(f"job {name} was not changed")
     context.output.done(job, f"Job {name} is unchanged.")
-    return Exit.OK
 
 
 def written_fields(job: Job) -> dict[str, Any]:
-    """Return the fields that a person has set: without counters, times and defaults. Keeps fields that only a newer
-    server knows. Environment variables that the API shows as a JSON text become an object."""
+    """Return the fields that a user has set, without counters, timestamps and defaults. Fields that only a newer server
+    knows are kept. Environment variables, which the API returns as a JSON text, become an object."""
     from dkronpy.core.model.job import Job as Definition
 
     defaults = Definition(name="").document()
-    shown = {field: value for field, value in job.items() if field in defaults or field not in Job.__annotations__}
+    editable = {field: value for field, value in job.items() if field in defaults or field not in Job.__annotations__}
     config = job["executor_config"]
     if job["executor"] == "shell" and (env := config.get("env", "")).startswith("{"):
-        shown["executor_config"] = {**config, "env": json.loads(env)}
-    return {field: value for field, value in shown.items() if value is not None and value != defaults.get(field)}
+        editable["executor_config"] = {**config, "env": json.loads(env)}
+    return {field: value for field, value in editable.items() if value is not None and value != defaults.get(field)}
 
 
-def _write(context: Context, name: str, text: str, etag: str) -> Applied:
-    """Write the job that a text describes, if it has the entity tag. Returns what has changed. Raises InvalidJob and
-    Conflict."""
+def _save_job(context: Context, name: str, text: str, etag: str) -> Applied:
+    """Save the edited YAML text, and return what has changed. Raises InvalidJobError, or Conflict if the stored job no
+    longer matches `etag`."""
     from dkronpy.util.files.documents import parse_one, with_texts
 
     try:
@@ -104,12 +101,12 @@ def _write(context: Context, name: str, text: str, etag: str) -> Applied:
     return change
 
 
-def _conflict(before: Job, now: Job) -> Iterator[str]:
+def _describe_conflict(before: Job, current: Job) -> Iterator[str]:
     """Yield what someone else has changed in the meantime, and what to do."""
     from dkronpy.core.values.document import differences
 
     yield "Someone else has changed the job in the meantime:"
-    changes = differences(written_fields(before), written_fields(now), {})
+    changes = differences(written_fields(before), written_fields(current), {})
     yield from (line for line, _ in difference({"changes": changes}))
     yield "Your text below is not written yet, and does not have these changes. Add those that you want to keep,"
     yield "delete these lines, and save."

@@ -1,18 +1,15 @@
-"""`dkron executor …`: what jobs can run, and where."""
+"""Implements `dkron executor`. An executor runs one type of job, such as a shell command or an HTTP request."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.output import Column, Field, Listing
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.output import Column, Field, Listing, join_first
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Executor, ExecutorOption
 
 
@@ -27,21 +24,20 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda executor: executor["name"], whole=True),
-        Column("NODES", lambda executor: _nodes(executor["nodes"])),
-        Column("PACKAGE", lambda executor: executor["package"], rank=1),
+        Column("NAME", "name", whole=True),
+        Column("NODES", lambda executor: join_first(executor["nodes"], 5) or "none"),
+        Column("PACKAGE", "package", rank=1),
         Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], rank=2, least=20),
     ),
     ("name", "nodes", "package", "description"),
 )
 
 
-def list_executors(context: Context, _arguments: Namespace) -> Exit:
+def list_executors(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.executors(), _LISTING, "No executors.")
-    return Exit.OK
 
 
-def show_executor(context: Context, arguments: Namespace) -> Exit:
+def show_executor(context: Context, arguments: Namespace) -> None:
     executor = context.client.executor(arguments.executor)
     context.output.fields(
         executor,
@@ -51,25 +47,21 @@ def show_executor(context: Context, arguments: Namespace) -> Exit:
             Field("Package", executor["package"]),
             Field("Nodes", ", ".join(executor["nodes"]) or "none"),
             Field("Options", "" if executor["options"] else "none"),
-            *(Field(f"  {option['name']}", _about(option)) for option in executor["options"]),
-            Field("Create a job", _example(executor)),
+            *(Field(f"  {option['name']}", _describe_option(option)) for option in executor["options"]),
+            Field("Create a job", _build_example_command(executor)),
         ],
     )
-    return Exit.OK
 
 
-def _nodes(names: list[str]) -> str:
-    more = f" and {len(names) - 5} more" if len(names) > 5 else ""
-    return ", ".join(names[:5]) + more or "none"
-
-
-def _about(option: ExecutorOption) -> str:
+def _describe_option(option: ExecutorOption) -> str:
     """Return an option's type, default and meaning."""
-    default = ", required" if option["required"] else f", default {option['default']}" if option["default"] else ""
+    default = f", default {option['default']}" if option["default"] else ""
+    if option["required"]:
+        default = ", required"
     return f"{' or '.join(option['choices']) or option['type']}{default}. {option['description']}".rstrip()
 
 
-def _example(executor: Executor) -> str:
+def _build_example_command(executor: Executor) -> str:
     """Return a command that creates a job."""
     required = [option["name"] for option in executor["options"] if option["required"]]
     words = [

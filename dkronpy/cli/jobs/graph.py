@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Format, Listing, plain, state_style
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.jobs.details import idle_state
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Iterator, Mapping
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import GraphJob
 
-_EDGES = Listing((), ("parent", "job", "on", "require", "window", "met"))
+_EDGE_LISTING = Listing((), ("parent", "job", "on", "require", "window", "met"))
 
 
 def add_commands_to(group: Subcommands) -> None:
@@ -32,59 +29,60 @@ def add_commands_to(group: Subcommands) -> None:
     command.add_argument("name", metavar="JOB", nargs="?")
 
 
-def show_graph(context: Context, arguments: Namespace) -> Exit:
+def show_graph(context: Context, arguments: Namespace) -> None:
     jobs = {job["name"]: job for job in context.client.graph(arguments.name)}
     output = context.output
     if output.form.structured:
         output.data(list(jobs.values()))
     elif output.form is Format.TABULAR:
-        output.rows(_edges(jobs), _EDGES, "")
+        output.rows(_list_edges(jobs), _EDGE_LISTING, "")
     elif not jobs:
         output.line("No job depends on another.")
     else:
         shown = set[str]()
         for job in jobs.values():
             if not any(parent["job"] in jobs for parent in job["parents"]):
-                for text, style in _tree(job, jobs, shown, "", ""):
+                for text, style in _render_tree(job, jobs, shown, "", ""):
                     output.line(text, style)
-    return Exit.OK
 
 
-def _edges(jobs: Mapping[str, GraphJob]) -> Iterator[dict[str, object]]:
+def _list_edges(jobs: Mapping[str, GraphJob]) -> Iterator[dict[str, object]]:
     for job in jobs.values():
         for parent in job["parents"]:
+            # `met` lists the parent's runs that already satisfy the dependency. A run's `group` is its id.
             met = [run["group"] for run in parent["met"]]
-            about = {"on": parent["on"], "require": job["require"], "window": job["window"]}
-            yield {"parent": parent["job"], "job": job["name"], **about, "met": met}
+            details = {"on": parent["on"], "require": job["require"], "window": job["window"]}
+            yield {"parent": parent["job"], "job": job["name"], **details, "met": met}
 
 
-def _tree(
-    job: GraphJob, jobs: Mapping[str, GraphJob], shown: set[str], head: str, margin: str
+def _render_tree(
+    job: GraphJob, jobs: Mapping[str, GraphJob], shown: set[str], prefix: str, indent: str
 ) -> Iterator[tuple[str, str]]:
-    """Yield lines with their styles: the job, and below it its dependents. A job that comes again is not repeated."""
+    """Yield (line, style) pairs for a job and its dependents. A job that is already in `shown` is not expanded
+    again."""
     state = "running" if job["running"] else idle_state(job)
-    again = job["name"] in shown
-    about = "see above" if again else "; ".join(filter(None, (state, _conditions(job))))
-    yield plain(f"{head}{job['name']}  ({about})"), "" if again else state_style(state)
-    if again:
+    is_repeat = job["name"] in shown
+    details = "see above" if is_repeat else "; ".join(filter(None, (state, _describe_conditions(job))))
+    yield plain(f"{prefix}{job['name']}  ({details})"), "" if is_repeat else state_style(state)
+    if is_repeat:
         return
     shown.add(job["name"])
     children = [jobs[name] for name in job["children"] if name in jobs]
     for number, child in enumerate(children, 1):
         last = number == len(children)
         branch, bar = ("└─ ", "   ") if last else ("├─ ", "│  ")
-        yield from _tree(child, jobs, shown, margin + branch, margin + bar)
+        yield from _render_tree(child, jobs, shown, indent + branch, indent + bar)
 
 
-def _conditions(job: GraphJob) -> str:
+def _describe_conditions(job: GraphJob) -> str:
     """Return the conditions for the job to run; empty if it just needs the success of its only parent."""
     parents = job["parents"]
     parts: list[str] = []
     for parent in parents:
         on = "" if parent["on"] == "success" else f" {parent['on']}"
-        gone = "" if parent["exists"] else " (no such job)"
+        missing = "" if parent["exists"] else " (no such job)"
         met = " ✓" if parent["met"] else ""
-        parts.append(f"{parent['job']}{on}{gone}{met}")
+        parts.append(f"{parent['job']}{on}{missing}{met}")
     if len(parents) == 1 and parts == [parents[0]["job"]]:
         return ""
     if job["require"] == "any" or len(parents) < 2:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import GroupUse
 
 
@@ -41,40 +38,36 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda group: group["name"], whole=True),
+        Column("NAME", "name", whole=True),
         Column("MAX", lambda group: str(group["max"])),
-        Column("RUNNING", lambda group: _users(group["running"], group.get("running_count", 0))),
-        Column("WAITING", lambda group: _users(group["waiting"], group.get("waiting_count", 0))),
+        Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
+        Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
         Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
     ),
     ("name", "max", "defined", "running", "waiting", "description"),
 )
 
 
-def list_groups(context: Context, _arguments: Namespace) -> Exit:
+def list_groups(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.groups(), _LISTING, "No concurrency groups.")
-    return Exit.OK
 
 
-def show_group(context: Context, arguments: Namespace) -> Exit:
+def show_group(context: Context, arguments: Namespace) -> None:
     context.output.rows([context.client.group(arguments.group)], _LISTING, "")
-    return Exit.OK
 
 
-def define_group(context: Context, arguments: Namespace) -> Exit:
+def define_group(context: Context, arguments: Namespace) -> None:
     group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
     context.output.done(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
-    return Exit.OK
 
 
-def undefine_group(context: Context, arguments: Namespace) -> Exit:
+def undefine_group(context: Context, arguments: Namespace) -> None:
     group = context.client.undefine_group(arguments.group, take=arguments.take)
     context.output.done(group, f"Deleted group {arguments.group}.")
-    return Exit.OK
 
 
-def _users(found: list[GroupUse], count: int) -> str:
-    """Return the first few jobs. `count` includes those that the user may not see; servers of 0.1.0 don't send it."""
-    names = [use["job"] for use in found[:3]]
-    more = max(count, len(found)) - len(names)
+def _format_jobs(uses: list[GroupUse], count: int) -> str:
+    """Name the jobs of the first few runs. `count` includes runs that the user may not see; 0.1.0 doesn't send it."""
+    names = [use["job"] for use in uses[:3]]
+    more = max(count, len(uses)) - len(names)
     return " and ".join(filter(None, (", ".join(names), f"{more} more" if more else "")))

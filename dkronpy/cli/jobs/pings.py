@@ -1,17 +1,11 @@
-"""`dkron job ping`: the URL at which a job that runs elsewhere reports its runs."""
+"""Implements `dkron job ping`, which prints the URL at which a job that runs outside the cluster reports its runs."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from argparse import Namespace
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.parser import add_command
-
-if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 
 def add_commands_to(group: Subcommands) -> None:
@@ -28,8 +22,7 @@ def add_commands_to(group: Subcommands) -> None:
     command.add_argument("--renew", action="store_true", help="make a new URL; the old one no longer works")
 
 
-def ping_url(context: Context, arguments: Namespace) -> Exit:
+def ping_url(context: Context, arguments: Namespace) -> None:
     ping = context.client.ping_url(arguments.name, renew=arguments.renew)
     url = ping["url"] or context.client.url + ping["path"]
     context.output.done({**ping, "url": url}, url)
-    return Exit.OK

@@ -1,26 +1,23 @@
-"""Upcoming fires, and the command that previews them."""
+"""Implements `dkron schedule preview`, and formats fires (the times at which a job is due) for other commands."""
 
 from __future__ import annotations
 
 import re
+from argparse import Namespace
+from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, add_group, count
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count
 from dkronpy.cli.base.terminal import show_relative
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from datetime import datetime
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Fire
 
 # ---- Upcoming fires, as tables and as lines.
 
-_DST: Final = {
+_DAYLIGHT_SAVING_NOTES: Final = {
     "after_gap": "the clock skips this time; runs right after",
     "first_of_two": "the clock shows this time twice; runs only the first time",
     "clock_changed": "the clock has changed since the previous fire",
@@ -28,13 +25,12 @@ _DST: Final = {
 
 
 def fire_listing(now: datetime) -> Listing:
-    """Return the columns of a list of fires."""
     return Listing(
         (
-            Column("LOCAL TIME", lambda fire: fire["local"], whole=True),
+            Column("LOCAL TIME", "local", whole=True),
             Column("WHEN", lambda fire: show_relative(fire["time"], now), rank=2),
-            Column("UTC", lambda fire: fire["time"], rank=3),
-            Column("DAYLIGHT SAVING", _dst, rank=1, style="yellow"),
+            Column("UTC", "time", rank=3),
+            Column("DAYLIGHT SAVING", _describe_daylight_saving, rank=1, style="yellow"),
         ),
         ("time", "local", "dst"),
     )
@@ -42,11 +38,11 @@ def fire_listing(now: datetime) -> Listing:
 
 def describe_fire(fire: Fire) -> str:
     """Return a fire on one line: its local time, and the effect of daylight saving time."""
-    return f"{fire['local']}  {_dst(fire)}".rstrip()
+    return f"{fire['local']}  {_describe_daylight_saving(fire)}".rstrip()
 
 
-def _dst(fire: Fire) -> str:
-    return _DST.get(fire["dst"] or "", fire["dst"] or "")
+def _describe_daylight_saving(fire: Fire) -> str:
+    return _DAYLIGHT_SAVING_NOTES.get(fire["dst"] or "", fire["dst"] or "")
 
 
 # ---- `dkron schedule preview`: show when a schedule fires, without a job.
@@ -76,8 +72,9 @@ def add_commands(commands: Subcommands) -> None:
     preview.add_argument("--count", type=count, default=5, metavar="N", help="how many (default: 5)")
 
 
-def preview_schedule(context: Context, arguments: Namespace) -> Exit:
+def preview_schedule(context: Context, arguments: Namespace) -> None:
     texts: list[str] = arguments.schedules
+    # The shell splits an unquoted crontab schedule into several arguments.
     if len(texts) > 1 and re.fullmatch(r"[\d*/,-]+", texts[0]):
         raise CommandError("put the schedule in quotes: '30 2 * * *'", Exit.USAGE)
     definition = {
@@ -86,4 +83,3 @@ def preview_schedule(context: Context, arguments: Namespace) -> Exit:
     }
     fires = context.client.preview(definition, count=arguments.count)
     context.output.rows(fires, fire_listing(context.now), "The schedule never fires.")
-    return Exit.OK

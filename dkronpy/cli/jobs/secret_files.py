@@ -1,27 +1,25 @@
-"""`NAME=@FILE` in the options of `dkron job create`: the content of the file becomes a secret, and the job names it."""
+"""Handles `NAME=@FILE` in `dkron job create`: the file's content is stored as a secret, to which the job refers."""
 
 from __future__ import annotations
 
 import os
+from collections.abc import Generator, Iterable, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_argument
 from dkronpy.client import ClientError, Conflict, Refused
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Mapping
-
-    from dkronpy.cli.base.context import Context
     from dkronpy.core.model.names import Names
 
-_PATHS: Final = ("/", "./", "../", "~/")
+_PATH_PREFIXES: Final = ("/", "./", "../", "~/")
 
 
 class NewSecret(NamedTuple):
-    """`option` is where it comes from, as in `--option key`."""
+    """A secret that is still to be stored. `option` says where it was given, such as `--option key`."""
 
     option: str
     value: str
@@ -37,24 +35,25 @@ class SecretFiles:
         self.secrets: dict[str, NewSecret] = {}
 
     def read(self, flag: str, pairs: Iterable[tuple[str, str]], types: Mapping[str, str]) -> dict[str, str]:
-        """Return the values by name, with placeholders for files. `types` has those of the executor's options. Raises
-        CommandError."""
+        """Return the pairs of the option `flag`, with each @FILE replaced by a reference to a new secret. `types` gives
+        the type of each executor option. Raises CommandError."""
         return {
-            name: self._value(flag, name, text, types.get(name, "")) if text.startswith("@") else text
+            name: self._resolve_value(flag, name, text, types.get(name, "")) if text.startswith("@") else text
             for name, text in dict(pairs).items()
         }
 
-    def _value(self, flag: str, name: str, text: str, type: str) -> str:
-        """Only secrets and URLs come from files. A password may begin with @, but a URL or a key can't."""
+    def _resolve_value(self, flag: str, name: str, text: str, type: str) -> str:
+        """Resolve a value that begins with @. Only secrets, keys and URLs are read from files."""
         from dkronpy.core.model.names import Names
         from dkronpy.core.values.environment import placeholder
         from dkronpy.core.values.passwords import is_secret_name
 
         option, file = f"{flag} {name}", text[1:]
-        always = type == "key" or (name == "url" and type != "")
-        if not (always or type == "secret" or is_secret_name(name)):
+        # A literal password may begin with @, but a URL or a key can't.
+        must_be_file = type == "key" or (name == "url" and type != "")
+        if not (must_be_file or type == "secret" or is_secret_name(name)):
             return text
-        if not (always or file == "-" or file.startswith(_PATHS) or os.path.exists(file)):
+        if not (must_be_file or file == "-" or file.startswith(_PATH_PREFIXES) or os.path.exists(file)):
             self._context.note(f"dkron: warning: {option}: begins with @ but names no file, so it is used as it is")
             return text
         value = read_argument(str(Path.home() / file[2:]) if file.startswith("~/") else file)
@@ -78,7 +77,7 @@ class SecretFiles:
             for name in created:
                 try:
                     self._context.client.delete_secret(name)
-                except ClientError as error:  # such as: the job was written after all, and uses it
+                except ClientError as error:  # the job may have been written after all, and use the secret
                     self._context.note(f"dkron: the secret {name} stays: {error}")
             raise
 

@@ -1,24 +1,21 @@
-"""`dkron secret …`: the secrets of jobs."""
+"""Implements `dkron secret`, which manages the passwords and keys that jobs refer to by name."""
 
 from __future__ import annotations
 
 import sys
+from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import read_argument
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, add_group
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group
 from dkronpy.cli.base.terminal import show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
+    pass
 
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
-    from dkronpy.client import Secret
-
-_MORE = """\
+_HELP_DETAILS = """\
 The value is read from standard input, or from a prompt in a terminal. One line
 break at its end is left out. Nobody can read it back.
 
@@ -34,7 +31,7 @@ def add_commands(commands: Subcommands) -> None:
         "set",
         set_secret,
         "create a secret, or change its value",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=["dkron secret set db-password", "dkron secret set deploy-key --description 'for git' < id_ed25519"],
     )
     change.add_argument("--description", metavar="TEXT")
@@ -45,36 +42,30 @@ def add_commands(commands: Subcommands) -> None:
 
 _LISTING = Listing(
     (
-        Column("NAME", lambda secret: secret["name"], whole=True),
-        Column("USED BY", lambda secret: _users(secret)),
+        Column("NAME", "name", whole=True),
+        Column("USED BY", "jobs"),
         Column("CHANGED", lambda secret: show_time(secret["updated_at"]), rank=1),
-        Column("BY", lambda secret: secret["updated_by"], rank=2),
-        Column("DESCRIPTION", lambda secret: secret["description"], rank=3),
+        Column("BY", "updated_by", rank=2),
+        Column("DESCRIPTION", "description", rank=3),
     ),
     ("name", "jobs", "updated_at", "updated_by", "description"),
 )
 
 
-def _users(secret: Secret) -> str:
-    return ", ".join(secret["jobs"])
-
-
-def list_secrets(context: Context, _arguments: Namespace) -> Exit:
+def list_secrets(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.secrets(), _LISTING, "No secrets. Create one: dkron secret set db-password")
-    return Exit.OK
 
 
-def set_secret(context: Context, arguments: Namespace) -> Exit:
+def set_secret(context: Context, arguments: Namespace) -> None:
     name = arguments.secret
-    secret = context.client.put_secret(name, _value(name), description=arguments.description)
+    secret = context.client.put_secret(name, _read_value(name), description=arguments.description)
     for warning in secret.get("warnings", ()):
         context.note(f"dkron: the value {warning['message']}")
     context.output.done(secret, f"Saved secret {name}. Jobs use it as env: {{PASSWORD: {{secret: {name}}}}}")
-    return Exit.OK
 
 
-def _value(name: str) -> str:
-    """Read the value. Raises CommandError if there is none."""
+def _read_value(name: str) -> str:
+    """Read a secret from a prompt or standard input. Raises CommandError if it is empty."""
     if sys.stdin.isatty():
         from getpass import getpass
 
@@ -86,6 +77,5 @@ def _value(name: str) -> str:
     return value
 
 
-def delete_secret(context: Context, arguments: Namespace) -> Exit:
+def delete_secret(context: Context, arguments: Namespace) -> None:
     context.output.done(context.client.delete_secret(arguments.secret), f"Deleted secret {arguments.secret}.")
-    return Exit.OK

@@ -1,20 +1,18 @@
-"""`dkron job shadow`: make jobs shadows, or let them run."""
+"""Implements `dkron job shadow`. A shadow is a job that records when it is due but starts nothing, so that it can be
+compared with its counterpart, the same job in the scheduler that the user migrates from."""
 
 from __future__ import annotations
 
+from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import CommandError, Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 if TYPE_CHECKING:
-    from argparse import Namespace
+    pass
 
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
-    from dkronpy.client import Job
-
-_MORE: Final = """\
+_HELP_DETAILS: Final = """\
 The fires of a shadow are recorded with the nodes on which they would have run.
 Nothing starts, and nobody is told. Runs that have begun, or wait, go on.
 
@@ -28,33 +26,28 @@ def add_commands_to(group: Subcommands) -> None:
         "shadow",
         set_shadows,
         "make jobs shadows, which start nothing, or let them run",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=["dkron job shadow backup", "dkron job shadow backup --off"],
     )
     command.add_argument("names", metavar="JOB", nargs="+")
     command.add_argument("--off", action="store_true", help="let them run from their next fire on")
 
 
-def set_shadows(context: Context, arguments: Namespace) -> Exit:
+def set_shadows(context: Context, arguments: Namespace) -> None:
     client, shadow = context.client, not arguments.off
     if shadow:
         require_shadows(context)
-    changed: list[Job] = []
-    try:
-        for name in arguments.names:
-            changed.append(client.set_shadow(name, shadow))  # noqa: PERF401  # report those changed before an error
-    finally:
-        state = "a shadow: nothing starts" if shadow else "no shadow: it runs here"
-        context.output.done(changed, "\n".join(f"Job {job['name']} is {state}." for job in changed))
+    state = "a shadow: nothing starts" if shadow else "no shadow: it runs here"
+    results = (client.set_shadow(name, shadow) for name in arguments.names)
+    changed = context.output.print_each(results, lambda job: f"Job {job['name']} is {state}.")
     names = {job["name"] for job in changed if "shadow" in job}
-    if moving := [job["name"] for job in client.jobs({"counterpart": "true"}) if job["name"] in names]:
+    if migrating := [job["name"] for job in client.jobs({"counterpart": "true"}) if job["name"] in names]:
         risk = "runs nowhere unless it is active" if shadow else "runs twice unless it is stopped"
-        context.note(f"dkron: warning: {', '.join(moving)}: the job {risk} in its old scheduler, which was not told")
-    return Exit.OK
+        context.note(f"dkron: warning: {', '.join(migrating)}: the job {risk} in its old scheduler, which was not told")
 
 
 def require_shadows(context: Context) -> None:
-    """Raise CommandError unless all servers know shadows. Those of earlier releases would run such a job."""
+    """Raise CommandError unless all servers support shadows. A server of an earlier release would run such a job."""
     if context.client.index()["agent"].get("shadows") != "true":
         raise CommandError(
             f"nothing was changed: the cluster at {context.client.url} has a server of an earlier release, which would "

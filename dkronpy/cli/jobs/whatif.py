@@ -6,22 +6,20 @@ import argparse
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import add_command, when
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable, when
 from dkronpy.cli.jobs.apply import placed_problem, read_files, sort_documents
 from dkronpy.client import NotFound, Refused
 
 if TYPE_CHECKING:
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.util.files.documents import Document
 
-_MORE = """\
+_HELP_DETAILS = """\
 Compares the runs as they are with those after all the changes that you name.
 Files are those of `dkron apply`. Nothing is written, so a viewer's token is
 enough."""
 _WEEKDAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_OPTIONS: Final = {
+_OPTIONS_BY_FIELD: Final = {
     "from": "--from",
     "to": "--to",
     "timezone": "--timezone",
@@ -29,9 +27,9 @@ _OPTIONS: Final = {
     "deleted_jobs": "--delete",
     "deleted_calendars": "--delete",
 }
-"""The options by the fields of the request."""
-_CALENDAR: Final = "calendar/"
-_UNTIMED: Final = ("group", "channel", "role", "settings")
+"""Translates the fields in the server's errors back to options."""
+_CALENDAR_PREFIX: Final = "calendar/"
+_IGNORED_KINDS: Final = ("group", "channel", "role", "settings")
 """The kinds of documents that don't decide when jobs run."""
 
 
@@ -41,7 +39,7 @@ def add_commands(commands: Subcommands) -> None:
         "whatif",
         what_if,
         "show which runs a change would add, remove or move",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=[
             "dkron whatif jobs/ --markdown",
             "dkron whatif --job backup --schedule '0 3 * * *'",
@@ -56,7 +54,7 @@ def add_commands(commands: Subcommands) -> None:
         ("--delete", "JOB", "a job that is deleted, or calendar/NAME"),
         ("--away", "NODE", "a node that is out of service during the period"),
     ):
-        changes.add_argument(option, metavar=metavar, action="append", default=[], help=f"{about}; repeatable")
+        add_repeatable(changes, option, metavar, about, default=[])
     changes.add_argument("--schedule", help="another schedule for --job")
     changes.add_argument("--timezone", metavar="ZONE", help="another zone for --job, or else for all jobs without one")
     period = command.add_argument_group("period (default: the next 31 days)")
@@ -66,41 +64,43 @@ def add_commands(commands: Subcommands) -> None:
     command.add_argument("--markdown", action="store_true", help="print Markdown, for a pull request's comment")
 
 
-def what_if(context: Context, arguments: argparse.Namespace) -> Exit:
+def what_if(context: Context, arguments: argparse.Namespace) -> None:
     from dkronpy.cli.jobs.whatif_report import print_markdown, print_report
 
-    _check(arguments)
-    period = _period(arguments, context.now.astimezone().date())
+    _validate_options(arguments)
+    period = _parse_period(arguments, context.now.astimezone().date())
     problems: list[str] = []
-    documents = [document for document in read_files(arguments.files) if not _is_untimed(document)]
+    documents = [document for document in read_files(arguments.files) if not _is_ignored(document)]
     jobs, calendars = sort_documents(context, documents, problems)
-    jobs += _new_versions(context, arguments)
+    jobs += _build_changed_jobs(context, arguments)
     deleted: list[str] = arguments.delete
-    question: dict[str, Any] = {
+    request: dict[str, Any] = {
         **period,
         "jobs": [job.value for job in jobs],
         "calendars": {plan.name: plan.written for plan in calendars},
-        "deleted_jobs": [name for name in deleted if not name.startswith(_CALENDAR)],
-        "deleted_calendars": [name.removeprefix(_CALENDAR) for name in deleted if name.startswith(_CALENDAR)],
+        "deleted_jobs": [name for name in deleted if not name.startswith(_CALENDAR_PREFIX)],
+        "deleted_calendars": [
+            name.removeprefix(_CALENDAR_PREFIX) for name in deleted if name.startswith(_CALENDAR_PREFIX)
+        ],
         "timezone": "" if arguments.job else arguments.timezone,
         "away": [{"nodes": arguments.away, **period}] if arguments.away else [],
     }
     try:
         if not problems:
-            (print_markdown if arguments.markdown else print_report)(context, context.client.what_if(question))
-            return Exit.OK
+            (print_markdown if arguments.markdown else print_report)(context, context.client.what_if(request))
+            return
     except NotFound:
         raise CommandError(f"{context.client.url} runs an older version, which can't answer this: upgrade it") from None
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
         for field, message in error.errors:
-            problems.append(placed_problem(_OPTIONS.get(field.partition(".")[0], field), message, jobs))
+            problems.append(placed_problem(_OPTIONS_BY_FIELD.get(field.partition(".")[0], field), message, jobs))
     raise CommandError("the question has errors", Exit.USAGE, tuple(problems))
 
 
-def _check(arguments: argparse.Namespace) -> None:
-    """Raise CommandError unless the options make a question."""
+def _validate_options(arguments: argparse.Namespace) -> None:
+    """Raise CommandError unless the options describe a change and don't contradict each other."""
     if arguments.schedule and not arguments.job:
         raise CommandError("say which job gets the schedule: add --job JOB", Exit.USAGE)
     if arguments.job and not (arguments.schedule or arguments.timezone):
@@ -111,16 +111,16 @@ def _check(arguments: argparse.Namespace) -> None:
         raise CommandError("--on names the whole period: remove it, or --from and --to", Exit.USAGE)
 
 
-def _period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]:
-    """Return `from` and `to`. A day is one of this machine's zone. Raises CommandError."""
+def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]:
+    """Return the request's `from` and `to`. The day of --on is in this machine's time zone. Raises CommandError."""
     if not arguments.on:
         return {"from": arguments.start, "to": arguments.end}
     text = arguments.on.lower()
-    ahead = {"today": 0, "tomorrow": 1}
+    days_ahead = {"today": 0, "tomorrow": 1}
     for number, name in enumerate(_WEEKDAYS):
-        ahead[name] = ahead[name[:3]] = (number - today.weekday()) % 7
+        days_ahead[name] = days_ahead[name[:3]] = (number - today.weekday()) % 7
     try:
-        day = today + timedelta(ahead[text]) if text in ahead else date.fromisoformat(text)
+        day = today + timedelta(days_ahead[text]) if text in days_ahead else date.fromisoformat(text)
         start, end = (datetime.combine(day + timedelta(days), time()).astimezone().isoformat() for days in (0, 1))
     except (ValueError, OverflowError):
         fix = "write a date such as 2026-12-24, a weekday, today or tomorrow"
@@ -130,12 +130,12 @@ def _period(arguments: argparse.Namespace, today: date) -> dict[str, str | None]
     return {"from": start, "to": end}
 
 
-def _is_untimed(document: Document) -> bool:
-    return isinstance(document.value, dict) and cast("dict[str, object]", document.value).get("kind") in _UNTIMED
+def _is_ignored(document: Document) -> bool:
+    return isinstance(document.value, dict) and cast("dict[str, object]", document.value).get("kind") in _IGNORED_KINDS
 
 
-def _new_versions(context: Context, arguments: argparse.Namespace) -> list[Document]:
-    """Return the jobs of --job with their changes. A schedule replaces all that the job has."""
+def _build_changed_jobs(context: Context, arguments: argparse.Namespace) -> list[Document]:
+    """Return the jobs of --job with their changes. --schedule replaces all of a job's schedules and dependencies."""
     from dkronpy.util.files.documents import Document
 
     changes: dict[str, Any] = {"timezone": arguments.timezone} if arguments.timezone else {}

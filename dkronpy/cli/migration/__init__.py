@@ -1,1 +1,1 @@
-"""The commands that import jobs from other schedulers, compare them and take them over."""
+"""The commands that migrate jobs from other schedulers: import them, compare their runs, and cut them over."""

@@ -1,4 +1,7 @@
-"""`dkron compare --log`: reads copies of old schedulers' records, and sends what they say to the cluster."""
+"""Implements `dkron compare --log`, which sends the runs in a log of the old scheduler, such as cron, to the cluster.
+
+A subject is a migrating job with its counterpart in the old scheduler. An observation lists the runs that the old
+scheduler made of one job, on one machine, in one period."""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ import gzip
 import io
 import zlib
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import Final
 
 import msgspec
@@ -13,7 +17,7 @@ from msgspec.structs import replace
 
 from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_data
-from dkronpy.cli.base.output import plain
+from dkronpy.cli.base.output import plain, pluralize
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import value_of
 from dkronpy.core.schedule import ScheduleError, local_zone
@@ -25,43 +29,44 @@ from dkronpy.features.migration.sources.contract import driver_of
 from dkronpy.util.files.text import read_bytes
 
 PIECE: Final = 300_000
-"""About how many bytes of observations one request has."""
-_UNPACKED: Final = 1 << 30
-_GZIP: Final = b"\x1f\x8b"
+_MAX_UNPACKED_BYTES: Final = 1 << 30
+_GZIP_MAGIC: Final = b"\x1f\x8b"
 
 
 def send_logs(context: Context, files: Sequence[str], names: Sequence[str], *, node: str, timezone: str) -> None:
-    """Send what the files say about the named jobs, or about all jobs of their machines. Raises CommandError."""
+    """Send the logged runs of the named jobs, by default of all jobs on the logs' machines. Raises CommandError."""
     try:
         timezone = zone(timezone or local_zone()).name
     except ScheduleError as error:
         raise CommandError(f"--timezone: {error}", Exit.USAGE) from error
-    subjects = _subjects(context, names)
-    observations = [seen for file in files for seen in _read(file, list(subjects.values()), timezone)]
-    machines = sorted({seen.node for seen in observations if seen.node})
+    subjects = _fetch_subjects(context, names)
+    observations = [observation for file in files for observation in _read_log(file, list(subjects.values()), timezone)]
+    machines = sorted({observation.node for observation in observations if observation.node})
     if node and len(machines) > 1:
         raise CommandError(f"--node names one machine, but the records are of {', '.join(machines)}", Exit.USAGE)
     if node:
         observations = [
-            _on(node, seen) if subjects[seen.job].counterpart.per_machine else seen for seen in observations
+            _assign_to_node(node, observation) if subjects[observation.job].counterpart.per_machine else observation
+            for observation in observations
         ]
-    for problem in dict.fromkeys(seen.problem for seen in observations if seen.problem):
-        context.note(f"dkron: {plain(problem)}")
-    usable = [seen for seen in observations if not seen.problem and seen.until > subjects[seen.job].since]
-    wanted = usable if names else _of_their_machines(context, usable, subjects)
-    if not wanted:
+    for problem in dict.fromkeys(observation.problem for observation in observations if observation.problem):
+        context.warn(problem)
+    usable = [item for item in observations if not item.problem and item.until > subjects[item.job].since]
+    relevant = usable if names else _drop_foreign_observations(context, usable, subjects)
+    if not relevant:
         where = f" on {', '.join(machines)}" if machines else ""
         raise CommandError(
             plain(f"the records have nothing about a compared job{where} since its comparison began"),
             notes=("If the machine has another name here, give it with --node, or name the jobs.",),
         )
-    for batch in _batches(wanted):
+    for batch in _split_into_batches(relevant):
         context.client.add_observations(msgspec.to_builtins(batch))
-    runs, jobs = sum(len(seen.runs) for seen in wanted), len({seen.job for seen in wanted})
-    context.note(f"dkron: read {runs} run{'s' * (runs != 1)} of {jobs} job{'s' * (jobs != 1)}")
+    runs = sum(len(observation.runs) for observation in relevant)
+    jobs = len({observation.job for observation in relevant})
+    context.note(f"dkron: read {pluralize(runs, 'run')} of {pluralize(jobs, 'job')}")
 
 
-def _subjects(context: Context, names: Sequence[str]) -> dict[str, Subject]:
+def _fetch_subjects(context: Context, names: Sequence[str]) -> dict[str, Subject]:
     client = context.client
     comparisons = [client.comparison(name) for name in names] or client.comparisons()
     jobs = {job["name"]: job for job in client.jobs()}
@@ -75,13 +80,13 @@ def _subjects(context: Context, names: Sequence[str]) -> dict[str, Subject]:
     return subjects
 
 
-def _read(file: str, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
-    """Return what the drivers that understand the file read in it."""
+def _read_log(file: str, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+    """Parse a log in the format of each scheduler that the subjects come from. Raises CommandError if none fits."""
     try:
         data = read_data(file)
-        if data.startswith(_GZIP):
+        if data.startswith(_GZIP_MAGIC):
             with gzip.open(io.BytesIO(data)) as unpacked:
-                data = read_bytes(unpacked, _UNPACKED)  # pyrefly: ignore
+                data = read_bytes(unpacked, _MAX_UNPACKED_BYTES)  # pyrefly: ignore
     except (OSError, EOFError, ValueError, zlib.error) as error:
         why = getattr(error, "strerror", None) or error
         raise CommandError(f"cannot read {display_name(file)}: {why}", Exit.USAGE) from error
@@ -89,29 +94,30 @@ def _read(file: str, subjects: Sequence[Subject], timezone: str) -> list[Observa
     for subject in subjects:
         by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
     observations: list[Observation] = []
-    faults: list[str] = []
-    for scheduler, its in by_scheduler.items():
+    errors: list[str] = []
+    for scheduler, scheduler_subjects in by_scheduler.items():
         try:
-            observations += driver_of(scheduler).read(data, its, timezone)
+            observations += driver_of(scheduler).read(data, scheduler_subjects, timezone)
         except ValueError as error:
-            faults.append(plain(f"{scheduler}: {error}"))
-    if len(faults) == len(by_scheduler):
-        raise CommandError(f"{display_name(file)} has no records of the old scheduler", Exit.USAGE, tuple(faults))
+            errors.append(plain(f"{scheduler}: {error}"))
+    if len(errors) == len(by_scheduler):
+        raise CommandError(f"{display_name(file)} has no records of the old scheduler", Exit.USAGE, tuple(errors))
     return observations
 
 
-def _on(node: str, seen: Observation) -> Observation:
-    return replace(seen, node=node, runs=tuple(replace(run, node=node) for run in seen.runs))
+def _assign_to_node(node: str, observation: Observation) -> Observation:
+    return replace(observation, node=node, runs=tuple(replace(run, node=node) for run in observation.runs))
 
 
-def _of_their_machines(
+def _drop_foreign_observations(
     context: Context, observations: Sequence[Observation], subjects: dict[str, Subject]
 ) -> list[Observation]:
-    """Leave out what a machine's records say about the jobs of other machines, which may have the same commands."""
+    """Drop observations of jobs that don't belong on the observed machine, but match because of an equal command."""
     tags = {member["Name"]: member["Tags"] for member in context.client.members()}
-    has_run = {(seen.job, seen.node) for seen in observations if seen.runs}
+    has_run = {(observation.job, observation.node) for observation in observations if observation.runs}
 
-    def belongs(name: str, node: str) -> bool:
+    @cache  # the last resort below asks the server
+    def is_job_of_node(name: str, node: str) -> bool:
         job, counterpart = subjects[name].job, subjects[name].counterpart
         if node and counterpart.nodes:
             return node in counterpart.nodes
@@ -121,18 +127,18 @@ def _of_their_machines(
             return True
         return any(each["node"] == node and each["from_file"] for each in context.client.comparison(name)["machines"])
 
-    belonging = {pair for pair in {(seen.job, seen.node) for seen in observations} if belongs(*pair)}
-    return [seen for seen in observations if (seen.job, seen.node) in belonging]
+    return [observation for observation in observations if is_job_of_node(observation.job, observation.node)]
 
 
-def _batches(observations: Sequence[Observation]) -> Iterator[list[Observation]]:
+def _split_into_batches(observations: Sequence[Observation]) -> Iterator[list[Observation]]:
     """Yield the observations in portions that fit a request, oldest first."""
     batch: list[Observation] = []
     size = 0
-    for seen in sorted(observations, key=lambda seen: seen.since):
-        for piece in _pieces(seen):
+    for observation in sorted(observations, key=lambda observation: observation.since):
+        for piece in _split_observation(observation):
             batch.append(piece)
             size += len(msgspec.json.encode(piece))
+            # The last piece can add another half of a request, so a batch ends at half the size.
             if size >= PIECE // 2:
                 yield batch
                 batch = []
@@ -141,14 +147,16 @@ def _batches(observations: Sequence[Observation]) -> Iterator[list[Observation]]
         yield batch
 
 
-def _pieces(seen: Observation) -> Iterator[Observation]:
-    since, size = seen.since, 0
+def _split_observation(observation: Observation) -> Iterator[Observation]:
+    """Split a large observation into consecutive periods, and shorten the output of its runs."""
+    since, size = observation.since, 0
     runs: list[OldRun] = []
-    for run in seen.runs:
+    for run in observation.runs:
+        # Runs that started at the same instant must stay in the same period.
         if size >= PIECE // 2 and since < runs[-1].started < run.started:
-            yield replace(seen, since=since, until=runs[-1].started, runs=tuple(runs))
+            yield replace(observation, since=since, until=runs[-1].started, runs=tuple(runs))
             since, size = runs[-1].started, 0
             runs = []
         runs.append(replace(run, output=run.output[-OUTPUT_TAIL:]) if run.output else run)
         size += len(msgspec.json.encode(runs[-1]))
-    yield replace(seen, since=since, runs=tuple(runs))
+    yield replace(observation, since=since, runs=tuple(runs))

@@ -1,24 +1,21 @@
-"""`dkron import acl`: import the ACL policies of Dkron Pro as roles."""
+"""Implements `dkron import acl`, which converts the access policies of Dkron's commercial edition into roles."""
 
 from __future__ import annotations
 
+from argparse import Namespace
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import Context, Exit, as_usage_error
 from dkronpy.cli.base.output import Format, Listing, plain, state_style
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.parser import Subcommands, add_command
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Mapping, Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.cli.jobs.apply_kinds import Plan
     from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
 
-_MORE: Final = """\
+_HELP_DETAILS: Final = """\
 A file has the rules of one policy, which is named after it, or the response of
 GET /v1/acl/policies/NAME. A directory stands for its JSON and YAML files.
 
@@ -26,7 +23,7 @@ A policy becomes one role, or one for each level that it gives to some jobs.
 What a role can't allow without allowing more is left out, and named. Reads and
 checks everything before it writes anything. Keeps existing roles that differ,
 unless --replace is given. Tokens can't be imported. See docs/imports.md."""
-_COLUMNS: Final = ("policy", "name", "action", "level", "jobs")
+_TABULAR_KEYS: Final = ("policy", "name", "action", "level", "jobs")
 Row = dict[str, Any]
 
 
@@ -36,7 +33,7 @@ def add_command_to(group: Subcommands) -> None:
         "acl",
         import_acl,
         "import the ACL policies of Dkron Pro as roles",
-        more=_MORE,
+        more=_HELP_DETAILS,
         examples=["dkron import acl readonly.json --dry-run", "dkron import acl policies/"],
     )
     command.add_argument("files", metavar="FILE|DIR", nargs="+")
@@ -47,24 +44,22 @@ def add_command_to(group: Subcommands) -> None:
 def import_acl(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.cli.jobs.apply_kinds import write
 
-    try:
-        imported = _read(arguments.files)
-        plans = _plans(context, imported)
-    except ValueError as error:
-        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
+    with as_usage_error("nothing was changed: "):
+        imported = _read_policy_files(arguments.files)
+        plans = _plan_roles(context, imported)
     stored = context.client.roles()
-    reports = [(each, _rows(each, plans, stored, replace=arguments.replace)) for each in imported]
-    rows = [row for _, own in reports for row in own]
+    reports = [(converted, _build_rows(converted, plans, stored, replace=arguments.replace)) for converted in imported]
+    rows = [row for _, policy_rows in reports for row in policy_rows]
     for row in rows:
         if row["action"] in ("created", "changed") and not arguments.dry_run:
             write(context.client, plans[row["name"]])
-    _print(context, rows)
-    _advise(context, reports)
+    _print_report(context, rows)
+    _print_token_advice(context, reports)
     return Exit.FAILED if any(row["problem"] for row in rows) else Exit.OK
 
 
-def _read(names: Sequence[str]) -> list[PolicyRoles]:
-    """Raises CommandError and ValueError."""
+def _read_policy_files(names: Sequence[str]) -> list[PolicyRoles]:
+    """Read the policies in files or directories, and convert each to roles. Raises CommandError and ValueError."""
     from dkronpy.cli.base.files import display_name, documents_in, read_argument
     from dkronpy.features.migration.sources.dkron.acl_policies import read_policies
     from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
@@ -76,26 +71,26 @@ def _read(names: Sequence[str]) -> list[PolicyRoles]:
     ]
 
 
-def _plans(context: Context, imported: Sequence[PolicyRoles]) -> dict[str, Plan]:
+def _plan_roles(context: Context, imported: Sequence[PolicyRoles]) -> dict[str, Plan]:
     """Check each role, and compare it with the server's. Raises ValueError."""
     from dkronpy.cli.jobs.apply_kinds import planned
     from dkronpy.util.files.documents import Document
 
     documents: dict[str, Document] = {}
-    for each in imported:
-        for role in each.roles:
+    for converted in imported:
+        for role in converted.roles:
             if other := documents.get(role["name"]):
-                places = f"{other.place} and {each.policy.place}"
+                places = f"{other.place} and {converted.policy.place}"
                 raise ValueError(f"policies in {places} both become the role {role['name']}: rename one")
-            documents[role["name"]] = Document(each.policy.place, {"kind": "role", **role})
+            documents[role["name"]] = Document(converted.policy.place, {"kind": "role", **role})
     return {name: planned(context.client, document) for name, document in documents.items()}
 
 
-def _rows(
+def _build_rows(
     imported: PolicyRoles, plans: Mapping[str, Plan], stored: Sequence[Mapping[str, Any]], *, replace: bool
 ) -> list[Row]:
-    """Return what happens to the roles of a policy, and to those that an earlier import has made of it. The first row
-    has what works differently."""
+    """Return a report row for each role of a policy, and for each obsolete role from an earlier import of it. The first
+    row also lists how the roles behave differently from the policy."""
     from dkronpy.features.migration.sources.dkron.acl_roles import role_description
 
     def row(role: Mapping[str, Any], action: str, problem: str = "", differs: Sequence[str] = ()) -> Row:
@@ -128,7 +123,7 @@ def _rows(
     return rows
 
 
-def _print(context: Context, rows: Sequence[Row]) -> None:
+def _print_report(context: Context, rows: Sequence[Row]) -> None:
     output = context.output
     if output.form is Format.PRETTY:
         for row in rows:
@@ -138,18 +133,18 @@ def _print(context: Context, rows: Sequence[Row]) -> None:
             for change in row["changes"]:
                 output.line(f"    ! {plain(change['text'])}", "yellow")
     else:
-        output.rows(rows, Listing((), _COLUMNS), "")
+        output.rows(rows, Listing((), _TABULAR_KEYS), "")
     for row in rows:
         changes = [change["text"] for change in row["changes"]] if output.form is Format.TABULAR else []
         for message in filter(None, (row["problem"], *changes)):
-            context.note(plain(f"dkron: {row['name']}: {message}"))
+            context.warn(f"{row['name']}: {message}")
 
 
-def _advise(context: Context, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
-    """Say how to make tokens for the policies whose roles are all as the import has them."""
-    ready = [each for each, rows in reports if each.roles and all(row["action"] != "kept" for row in rows)]
+def _print_token_advice(context: Context, reports: Sequence[tuple[PolicyRoles, Sequence[Row]]]) -> None:
+    """Print the command that creates a token, for each policy whose roles were all imported."""
+    ready = [result for result, rows in reports if result.roles and all(row["action"] != "kept" for row in rows)]
     if ready:
         context.note("dkron: Dkron's tokens don't work here. Make a new one for each holder of a policy:")
-    for each in ready:
-        roles = " ".join(f"--role {role['name']}" for role in each.roles)
-        context.note(plain(f"  dkron token create NAME {roles}  # {each.policy.name}"))
+    for converted in ready:
+        roles = " ".join(f"--role {role['name']}" for role in converted.roles)
+        context.note(plain(f"  dkron token create NAME {roles}  # {converted.policy.name}"))

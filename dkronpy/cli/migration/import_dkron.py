@@ -1,34 +1,33 @@
-"""`dkron import boltdb|dkron|etcd|…`: import the jobs and executions of a Dkron."""
+"""Implements `dkron import boltdb|dkron|etcd|…`, which import jobs and executions from the original Dkron scheduler."""
 
 from __future__ import annotations
 
 import os
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.base.terminal import Progress
 from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
-    from collections.abc import Callable
-
-    from dkronpy.cli.base.context import Context, Exit
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.features.migration.importer.dump import Dump
     from dkronpy.features.migration.importer.mapped import Mapped
 
-_MORE: Final = f"""{MORE}
+_HELP_DETAILS: Final = f"""{MORE}
 
 The other Dkron is only read and keeps running its jobs: use --shadow, stop it,
 or run `dkron pause` here first."""
-_SOURCES: Final = """\
+_SOURCES_HELP: Final = """\
 URL is the API of a Dkron of any version. DIR is the data directory of a stopped
 server of Dkron 2 to 4, or the folder raft in it. FILE is a backup: the JSON
 response of GET /v1/jobs. If the URL requires a token, set DKRON_SOURCE_TOKENS
 to URL=TOKEN."""
-_STORES: Final = {
+_STORE_LABELS: Final = {
     "etcd": "etcd 3",
     "etcd2": "etcd 2, or etcd 3 with --enable-v2",
     "consul": "Consul",
@@ -36,7 +35,7 @@ _STORES: Final = {
     "redis": "Redis",
     "dynamodb": "DynamoDB",
 }
-_PORTS: Final = {"consul": 8500, "zookeeper": 2181, "redis": 6379, "dynamodb": 8000}
+_EXAMPLE_PORTS: Final = {"consul": 8500, "zookeeper": 2181, "redis": 6379, "dynamodb": 8000}
 
 
 def add_commands(group: Subcommands) -> list[ArgumentParser]:
@@ -45,7 +44,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "boltdb",
         import_boltdb,
         "import the database file of a Dkron 1.x",
-        more=f"{_MORE}",
+        more=_HELP_DETAILS,
         examples=["dkron import boltdb /var/lib/dkron/dkron.db --dry-run"],
     )
     boltdb.add_argument("file", metavar="FILE", type=Path)
@@ -55,7 +54,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "dkron",
         import_dkron,
         "import from a running Dkron, its data directory or its backup",
-        more=f"{_MORE}\n\n{_SOURCES}",
+        more=f"{_HELP_DETAILS}\n\n{_SOURCES_HELP}",
         examples=[
             "dkron import dkron http://old:8080 --dry-run",
             "dkron import dkron /var/lib/dkron",
@@ -69,21 +68,21 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         type=Path,
         help='the executions that belong to a file of jobs: {"job": [execution, …]}',
     )
-    return [boltdb, server, *(_add_store(group, kind, name) for kind, name in _STORES.items())]
+    return [boltdb, server, *(_add_store_command(group, kind, name) for kind, name in _STORE_LABELS.items())]
 
 
-def _add_store(group: Subcommands, kind: str, name: str) -> ArgumentParser:
+def _add_store_command(group: Subcommands, kind: str, name: str) -> ArgumentParser:
     command = add_command(
         group,
         kind,
         import_store,
         f"import the keys of a Dkron 1.x from {name}",
-        more=f"{_MORE}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
-        examples=[f"dkron import {kind} 10.0.0.9:{_PORTS.get(kind, 2379)} --dry-run"],
+        more=f"{_HELP_DETAILS}\n\nSet DKRON_BACKEND_PASSWORD to the password, or to Consul's token.",
+        examples=[f"dkron import {kind} 10.0.0.9:{_EXAMPLE_PORTS.get(kind, 2379)} --dry-run"],
     )
     command.set_defaults(kind=kind)
-    machine = "HOST:PORT, or URL" if kind != "dynamodb" else "REGION, or URL"
-    command.add_argument("machines", metavar="MACHINE", nargs="+", help=f"{machine}; several for etcd and ZooKeeper")
+    endpoint = "HOST:PORT, or URL" if kind != "dynamodb" else "REGION, or URL"
+    command.add_argument("machines", metavar="MACHINE", nargs="+", help=f"{endpoint}; several for etcd and ZooKeeper")
     command.add_argument("--username", default="", metavar="NAME", help="the store's user, if it has users")
     _add_keyspace(command)
     return command
@@ -96,7 +95,7 @@ def _add_keyspace(command: ArgumentParser) -> None:
 def import_boltdb(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.migration.sources.dkron.readers import read_boltdb
 
-    return _import(context, arguments, lambda: read_boltdb(arguments.file, arguments.keyspace))
+    return _import_dump(context, arguments, lambda: read_boltdb(arguments.file, arguments.keyspace))
 
 
 def import_store(context: Context, arguments: Namespace) -> Exit:
@@ -104,7 +103,7 @@ def import_store(context: Context, arguments: Namespace) -> Exit:
 
     password = os.environ.get("DKRON_BACKEND_PASSWORD", "")
     access = Access(tuple(arguments.machines), arguments.username, password, arguments.keyspace)
-    return _import(context, arguments, lambda: read_store(arguments.kind, access))
+    return _import_dump(context, arguments, lambda: read_store(arguments.kind, access))
 
 
 def import_dkron(context: Context, arguments: Namespace) -> Exit:
@@ -123,17 +122,17 @@ def import_dkron(context: Context, arguments: Namespace) -> Exit:
             raise ValueError("--executions belongs to a file of jobs: a data directory has its own executions")
         return read_data_dir(Path(source)).dump
 
-    return _import(context, arguments, read)
+    return _import_dump(context, arguments, read)
 
 
-def _import(context: Context, arguments: Namespace, read: Callable[[], Dump]) -> Exit:
+def _import_dump(context: Context, arguments: Namespace, read: Callable[[], Dump]) -> Exit:
     from dkronpy.features.migration.sources.dkron.importer import mapped
     from dkronpy.features.migration.sources.dkron.readers import WITHOUT_URL
 
-    def jobs(now: int) -> list[Mapped]:
+    def read_jobs(now: TimeNs) -> list[Mapped]:
         dump = read()
         if arguments.shadow and not dump.url:
             context.note(f"dkron: the source is not a running Dkron, {WITHOUT_URL}")
         return mapped(dump, now=now)
 
-    return import_jobs(context, arguments, jobs)
+    return import_jobs(context, arguments, read_jobs)

@@ -1,41 +1,36 @@
-"""`dkron import dsari|dsari-history`: import the jobs and the recorded runs of dsari."""
+"""Implements `dkron import dsari` and `dsari-history`, which import the jobs and past runs of the scheduler dsari."""
 
 from __future__ import annotations
 
 import time
-from contextlib import contextmanager
+from argparse import ArgumentParser, Namespace
+from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Format, Listing, plain
-from dkronpy.cli.base.parser import add_command, add_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_pairs
 from dkronpy.cli.base.terminal import Progress
-from dkronpy.cli.migration.import_jobs import MORE, import_jobs
+from dkronpy.cli.migration.import_jobs import MORE, import_jobs, translate_read_errors
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
-    from collections.abc import Container, Generator, Mapping, Sequence
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Job
     from dkronpy.features.migration.importer.plan import Plan
     from dkronpy.features.migration.sources.dsari.importer import Found
     from dkronpy.features.migration.sources.dsari.runs import Runs
 
-_LIMITS: Final = (
+_RETENTION_HINT: Final = (
     "These limits are in the jobs' `retention` (--with-history --replace removes them) or in the servers' settings. "
     "Those of a history in the store are fixed: use a database. See docs/history.md"
 )
-_PLACES: Final = (": data_dir", ": database")
-"""The keys of the configuration that say where the runs are."""
-_WRITTEN: Final = ("created", "changed")
-"""The actions that replace a job's definition."""
+_HISTORY_KEY_SUFFIXES: Final = (": data_dir", ": database")
+"""These suffixes identify warnings about the keys of dsari's configuration that locate its past runs."""
+_WRITING_ACTIONS: Final = ("created", "changed")
 
 
 def add_commands(group: Subcommands) -> list[ArgumentParser]:
-    """Add both commands. Returns the one that imports jobs."""
+    """Add both commands. Return only the command that imports jobs, to which the caller adds the shared options."""
     dsari = add_command(
         group,
         "dsari",
@@ -105,8 +100,9 @@ def import_dsari(context: Context, arguments: Namespace) -> Exit:
         problems = tuple(map(str, error.problems))
         raise CommandError(f"nothing was changed: {arguments.directory} is invalid", Exit.USAGE, problems) from error
     for warning in imported.warnings:
-        if not (arguments.with_history and warning.place.endswith(_PLACES)):  # then these keys are used
-            context.note(f"dkron: {plain(str(warning))}")
+        # The warnings say that these keys are ignored, which is not true with --with-history.
+        if not (arguments.with_history and warning.place.endswith(_HISTORY_KEY_SUFFIXES)):
+            context.warn(str(warning))
     if arguments.with_history:
         return _import_with_history(context, arguments, imported, stored)
     code = import_jobs(context, arguments, lambda _now: imported.jobs, stored=stored)
@@ -116,48 +112,50 @@ def import_dsari(context: Context, arguments: Namespace) -> Exit:
 
 def _define_groups(context: Context, arguments: Namespace, groups: Mapping[str, int]) -> None:
     defined = {group["name"] for group in context.client.groups() if group["defined"]}
-    for name, places in groups.items():
+    for name, slots in groups.items():
         if name in defined:
             context.note(f"dkron: the concurrency group {name!r} already exists and stays as it is")
         elif not arguments.dry_run:
-            context.client.define_group(name, places)
+            context.client.define_group(name, slots)
 
 
-def _import_with_history(context: Context, arguments: Namespace, found: Found, jobs: Sequence[Job]) -> Exit:
+def _import_with_history(context: Context, arguments: Namespace, imported: Found, jobs: Sequence[Job]) -> Exit:
     """Import the jobs, then their runs. Unless --allow-loss is given, import nothing if a part would be lost."""
     from dkronpy.features.migration.sources.dsari.importer import find_place, names_of, with_runs
     from dkronpy.features.migration.sources.dsari.runs import read_rows
 
-    with _reading():
-        place = find_place(arguments.directory, found.values, arguments.data_dir, arguments.database)
-        unfinished = {job for (job,) in read_rows(place.database, "runs_running", ("job_name",), arguments.timezone)}
+    with translate_read_errors():
+        location = find_place(arguments.directory, imported.values, arguments.data_dir, arguments.database)
+        unfinished = {job for (job,) in read_rows(location.database, "runs_running", ("job_name",), arguments.timezone)}
     if unfinished:
         text = f"runs without an end are left out, of {', '.join(sorted(unfinished))}"
-        context.note(f"dkron: {plain(text)}. If dsari still runs, stop it and import again")
-    with _read_runs(place.database, arguments.timezone) as runs:
-        names = names_of(runs.jobs, found.names)
-        planned = with_runs(found.jobs, runs.jobs, names, replace=arguments.replace)
-        here: dict[str, Any] = {}
+        context.warn(f"{text}. If dsari still runs, stop it and import again")
+    with _read_runs(location.database, arguments.timezone) as runs:
+        names = names_of(runs.jobs, imported.names)
+        planned = with_runs(imported.jobs, runs.jobs, names, replace=arguments.replace)
+        targets: dict[str, Any] = {}
         lost: list[str] = []
 
-        def check(made: Sequence[Plan], stored: Mapping[str, Job]) -> None:
-            after = {**stored, **{plan.job.name: plan.job.document for plan in made if plan.action in _WRITTEN}}
-            here.update({job: after[name] for job, name in names.items() if name in after})
-            lost.extend(f"{names[job]}: can't be imported, so its runs can't either" for job in names.keys() - here)
-            lost.extend(_losses(context, runs, here, stored, place.data_dir))
+        def check(plans: Sequence[Plan], stored: Mapping[str, Job]) -> None:
+            """Find the job that receives the runs of each dsari job, and stop the import if runs would be lost."""
+            written = {plan.job.name: plan.job.document for plan in plans if plan.action in _WRITING_ACTIONS}
+            resulting_jobs = {**stored, **written}
+            targets.update({job: resulting_jobs[name] for job, name in names.items() if name in resulting_jobs})
+            lost.extend(f"{names[job]}: can't be imported, so its runs can't either" for job in names.keys() - targets)
+            lost.extend(_describe_losses(context, runs, targets, stored, location.data_dir))
             if lost and not arguments.dry_run and not arguments.allow_loss:
                 text = "nothing was changed, because a part of dsari's history would be lost"
                 raise CommandError(text, notes=(*lost, "To import what fits, use --allow-loss"))
             for line in lost:
-                context.note(f"dkron: {plain(line)}")
-            if any(plan.action == "created" for plan in made):
+                context.warn(line)
+            if any(plan.action == "created" for plan in plans):
                 context.note("dkron: new jobs keep all runs, as in dsari. To change that, set their `retention`")
 
         code = import_jobs(context, arguments, lambda _now: planned, check=check, stored=jobs)
-        _define_groups(context, arguments, found.groups)
+        _define_groups(context, arguments, imported.groups)
         if arguments.dry_run:
             return Exit.FAILED if lost else code
-        return max(code, _take_over(context, runs, here, place.data_dir, lossy=bool(lost)))
+        return max(code, _import_runs(context, runs, targets, location.data_dir, lossy=bool(lost)))
 
 
 def import_dsari_history(context: Context, arguments: Namespace) -> Exit:
@@ -166,75 +164,62 @@ def import_dsari_history(context: Context, arguments: Namespace) -> Exit:
     with _read_runs(arguments.dsn, arguments.timezone) as runs:
         stored = {job["name"]: job for job in context.client.jobs()}
         names = {job: stored_name(job, stored) for job in runs.jobs}
-        here = {job: stored[name] for job, name in names.items() if name in stored}
-        lost = _losses(context, runs, here, stored, arguments.data_dir)
+        targets = {job: stored[name] for job, name in names.items() if name in stored}
+        lost = _describe_losses(context, runs, targets, stored, arguments.data_dir)
         for line in lost:
-            context.note(f"dkron: {plain(line)}")
+            context.warn(line)
         code = Exit.OK
         if not arguments.dry_run:
-            code = _take_over(context, runs, here, arguments.data_dir, lossy=bool(lost))
+            code = _import_runs(context, runs, targets, arguments.data_dir, lossy=bool(lost))
         records = [
-            {"name": names[job], "executions": count.total, "action": "taken over" if job in here else "left out"}
+            {"name": names[job], "executions": count.total, "action": "taken over" if job in targets else "left out"}
             for job, count in runs.jobs.items()
         ]
     output = context.output
-    if output.form.structured:
-        output.data(records)
-    elif output.form is Format.TABULAR:
-        output.rows(iter(records), Listing((), ("name", "executions", "action")), "")
-    else:
+    if output.form is Format.PRETTY:
         for record in records:
             output.line(plain(f"{record['action']:10} {record['name']}  {record['executions']} executions"))
-    left_out = names.keys() - here.keys()
+    else:
+        output.rows(records, Listing((), ("name", "executions", "action")), "")
+    left_out = names.keys() - targets.keys()
     for job in sorted(left_out):
-        context.note(f"dkron: {plain(names[job])}: no such job here; its executions were not imported")
+        context.warn(f"{names[job]}: no such job here; its executions were not imported")
     return Exit.FAILED if left_out else code
-
-
-@contextmanager
-def _reading() -> Generator[None]:
-    """Report errors of dsari's database and files."""
-    try:
-        yield
-    except ValueError as error:
-        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
-    except OSError as error:
-        raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
 
 
 def _read_runs(database: str, timezone: str) -> Runs:
     from dkronpy.features.migration.sources.dsari.runs import COLUMNS, Runs, read_rows
 
-    with _reading(), Progress("reading run") as progress:
+    with translate_read_errors(), Progress("reading run") as progress:
         return Runs(progress.count(read_rows(database, "runs", COLUMNS, timezone)))
 
 
-def _losses(
+def _describe_losses(
     context: Context, runs: Runs, jobs: Mapping[str, Any], stored: Container[str], data_dir: Path | None
 ) -> list[str]:
-    """Return a line for everything that the history would not keep, and one that says how to change that."""
+    """Return lines about the runs and output that exceed the cluster's retention limits, and a hint on raising them."""
     from dkronpy.features.migration.sources.dsari.transfer import losses
 
-    with _reading():
+    with translate_read_errors():
         lost = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
-    return [*(f"{job}: the history here {text}" for job, text in lost), _LIMITS] if lost else []
+    return [*(f"{job}: the history here {text}" for job, text in lost), _RETENTION_HINT] if lost else []
 
 
-def _take_over(context: Context, runs: Runs, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool) -> Exit:
-    """Import the runs of these jobs, by their names in dsari, and say how many have arrived. It is a failure if any is
-    missing, unless the history is known to be `lossy`."""
+def _import_runs(context: Context, runs: Runs, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool) -> Exit:
+    """Import the runs of `jobs`, which is keyed by their names in dsari, and print a count. A missing run is a failure,
+    unless `lossy` says that the user was warned of it."""
     from dkronpy.features.migration.sources.dsari.transfer import transfer
 
     total = sum(runs.jobs[job].total for job in jobs)
     new = missing = 0
-    unread: list[str] = []
+    unreadable: list[tuple[str, str]] = []
     with Progress("writing run") as progress:
         for original, job in jobs.items():
             result = transfer(context.client, job["name"], progress.count(runs.of(original), total), data_dir)
             new += result.new
             missing += result.missing
-            unread += [f"{job['name']}: a run was imported without its output: {text}" for text in result.unreadable]
-    for line in unread:
-        context.note(f"dkron: {plain(line)}")
+            unreadable += [(job["name"], reason) for reason in result.unreadable]
+    for name, reason in unreadable:
+        context.warn(f"{name}: a run was imported without its output: {reason}")
     context.note(f"dkron: {total - missing} of {total} runs in {len(jobs)} jobs are here now, {new} of them new")
-    return Exit.FAILED if unread or (missing and not lossy) else Exit.OK
+    return Exit.FAILED if unreadable or (missing and not lossy) else Exit.OK

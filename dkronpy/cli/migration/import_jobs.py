@@ -1,29 +1,30 @@
-"""Write imported jobs to the server and report on each of them."""
+"""Does the work that all `dkron import` commands share: it writes converted jobs to the server and reports on them.
+
+With --shadow, jobs are created as shadows, which record when they are due but start nothing until their cutover."""
 
 from __future__ import annotations
 
 import time
+from argparse import Namespace
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Format, Listing, plain, state_style
 from dkronpy.cli.base.terminal import Progress
 from dkronpy.cli.jobs.shadows import require_shadows
+from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-
-    from dkronpy.cli.base.context import Context
     from dkronpy.client import Job
     from dkronpy.features.migration.importer.changes import ImportChange
     from dkronpy.features.migration.importer.mapped import Mapped
     from dkronpy.features.migration.importer.plan import Plan
 
     MatchJobs = Callable[[Sequence[Mapped], Iterable[Job]], tuple[list[Mapped], list[Mapped]]]
-    """(jobs from the source, the server's jobs) → the former with the names that they have on the server, and those of
-    the latter that an earlier import created and the source no longer has."""
-
+    """Matches the source's jobs with the server's. Returns the source's jobs under their names on the server, and the
+    jobs from an earlier import that the source no longer has."""
     CheckPlans = Callable[[Sequence[Plan], Mapping[str, Job]], None]
     """Raises CommandError if the plans, together with the server's jobs, must not be carried out."""
 
@@ -35,15 +36,26 @@ Importing again is safe, and never starts a shadow or makes a job one. See
 docs/imports.md."""
 
 
+@contextmanager
+def translate_read_errors() -> Generator[None]:
+    """Turn the errors from reading an import's source into a CommandError."""
+    try:
+        yield
+    except ValueError as error:
+        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
+    except OSError as error:
+        raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
+
+
 def import_jobs(
     context: Context,
     arguments: Namespace,
-    read: Callable[[int], list[Mapped]],
+    read: Callable[[TimeNs], list[Mapped]],
     match: MatchJobs | None = None,
     check: CheckPlans | None = None,
     stored: Sequence[Job] | None = None,
 ) -> Exit:
-    """Import the jobs that `read` returns for the current time (ns), or with --dry-run only report them. Calls `check`
+    """Import the jobs that `read` returns for the current time, or with --dry-run only report them. Calls `check`
     before it writes anything. `stored` are the server's jobs, if the caller has read them."""
     from dkronpy.features.migration.importer.plan import Action, Plan, carry_out, plans
     from dkronpy.features.migration.importer.sides import Sides
@@ -51,109 +63,110 @@ def import_jobs(
     if arguments.old_nodes and not arguments.shadow:
         raise CommandError("--old-node says where shadows are compared: add --shadow", Exit.USAGE)
     now = time.time_ns()
-    try:
+    with translate_read_errors():
         imported = read(now)
-    except ValueError as error:
-        raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
-    except OSError as error:
-        raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
-    known = {job["name"]: job for job in (context.client.jobs() if stored is None else stored)}
-    imported, gone = match(imported, known.values()) if match else (imported, [])
-    sides = Sides(context.client, known, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
-    made = plans(context.client, map(sides.placed, imported), known, replace=arguments.replace, now=now)
-    made += [Plan(job, Action.GONE) for job in gone if job.name not in sides.taken]
-    if any(plan.writes and plan.shadow for plan in made):
+    stored_by_name = {job["name"]: job for job in (context.client.jobs() if stored is None else stored)}
+    imported, gone = match(imported, stored_by_name.values()) if match else (imported, [])
+    # `sides` decides whether each job becomes a shadow. Jobs that were cut over are expected to be missing at the
+    # source.
+    sides = Sides(context.client, stored_by_name, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
+    job_plans = plans(context.client, map(sides.placed, imported), stored_by_name, replace=arguments.replace, now=now)
+    job_plans += [Plan(job, Action.GONE) for job in gone if job.name not in sides.taken]
+    if any(plan.writes and plan.shadow for plan in job_plans):
         require_shadows(context)
     if check is not None:
-        check(made, known)
+        check(job_plans, stored_by_name)
     if not arguments.dry_run:
         with Progress("writing execution") as progress:
-            carry_out(context.client, made, progress.update)
-    _print(context, made, commands=arguments.dry_run)
-    _advise(context, arguments, made)
+            carry_out(context.client, job_plans, progress.update)
+    _print_report(context, job_plans, commands=arguments.dry_run)
+    _print_advice(context, arguments, job_plans)
     if arguments.shadow:
-        _advise_on_shadows(context, arguments, made, sides.taken)
-    return Exit.OK if all(plan.action.done and not (plan.problem or plan.left_out) for plan in made) else Exit.FAILED
+        _print_shadow_advice(context, arguments, job_plans, sides.taken)
+    is_complete = all(plan.action.done and not (plan.problem or plan.left_out) for plan in job_plans)
+    return Exit.OK if is_complete else Exit.FAILED
 
 
-def _advise(context: Context, arguments: Namespace, made: Sequence[Plan]) -> None:
+def _print_advice(context: Context, arguments: Namespace, plans: Sequence[Plan]) -> None:
     """Print what the user has to do."""
-    new = [plan.job.document for plan in made if plan.action in ("created", "changed")]
+    new = [plan.job.document for plan in plans if plan.action in ("created", "changed")]
     if users := {str(job["executor_config"]["su"]) for job in new if "su" in (job.get("executor_config") or ())}:
         text = f"jobs run as {', '.join(sorted(users))}, which fails unless their nodes have job-users.conf"
-        context.note(f"dkron: {plain(text)}, or run as root or as the same user")
-    if "prefix" in arguments and any(plan.action == "kept" and "tags" in plan.differs for plan in made):
-        others = not arguments.dry_run and any(plan.action == "created" for plan in made)
+        context.warn(f"{text}, or run as root or as the same user")
+    if "prefix" in arguments and any(plan.action == "kept" and "tags" in plan.differs for plan in plans):
+        others = not arguments.dry_run and any(plan.action == "created" for plan in plans)
         fix = "import only these again, with --prefix, or the others run twice" if others else "use --prefix"
         context.note(f"dkron: if jobs that differ in tags belong to another machine, {fix}")
-    if gone := [plan.job.name for plan in made if plan.action == "gone"]:
+    if gone := [plan.job.name for plan in plans if plan.action == "gone"]:
         context.note("dkron: the source no longer has these jobs, but they still run here. To delete them:")
         context.note(f"  dkron job delete {' '.join(gone)}")
 
 
-def _advise_on_shadows(context: Context, arguments: Namespace, made: Sequence[Plan], taken: Container[str]) -> None:
-    """Print what --shadow has not done, and the next step."""
-    there = [plan for plan in made if plan.action in ("changed", "unchanged", "kept")]
-    if running := [plan.job.name for plan in there if not plan.shadow and plan.job.name not in taken]:
+def _print_shadow_advice(
+    context: Context, arguments: Namespace, plans: Sequence[Plan], cut_over: Container[str]
+) -> None:
+    """Print which jobs --shadow has left running, which nodes are unknown, and the next step."""
+    existing = [plan for plan in plans if plan.action in ("changed", "unchanged", "kept")]
+    if running := [plan.job.name for plan in existing if not plan.shadow and plan.job.name not in cut_over]:
         context.note("dkron: these jobs exist here and are no shadows. To compare them, enter this, and import again:")
         context.note(f"  dkron job shadow {' '.join(running)}")
     if arguments.old_nodes:
         members = {member["Name"] for member in context.client.members()}
         if unknown := [name for name in arguments.old_nodes if name not in members]:
-            context.note(plain(f"dkron: --old-node: start an agent on {', '.join(unknown)}: there is no such node yet"))
-    if not arguments.dry_run and any(plan.compared and not plan.problem for plan in made):
+            context.warn(f"--old-node: start an agent on {', '.join(unknown)}: there is no such node yet")
+    if not arguments.dry_run and any(plan.compared and not plan.problem for plan in plans):
         context.note(
             "dkron: the shadows start nothing. Once they have been due, see if both sides agree: dkron compare"
         )
 
 
-def _print(context: Context, made: Sequence[Plan], *, commands: bool) -> None:
+def _print_report(context: Context, plans: Sequence[Plan], *, commands: bool) -> None:
     output = context.output
     if output.form.structured:
-        output.data([_record(plan) for plan in made])
+        output.data([_serialize_plan(plan) for plan in plans])
     elif output.form is Format.TABULAR:
         columns = ("name", "action", "executions", "schedule", *(["command"] if commands else []))
-        output.rows(map(_summary, made), Listing((), columns), "")
-        for plan in made:  # the rows show no changes, but these need a repair
+        output.rows(map(_summarize, plans), Listing((), columns), "")
+        for plan in plans:  # the table has no column for changes, but the user must act on this kind
             for change in plan.job.changes:
                 if change.kind == "missing":
-                    context.note(plain(f"dkron: warning: {plan.job.name}: {change.text}"))
+                    context.warn(f"warning: {plan.job.name}: {change.text}")
     else:
-        shared = _shared(made)
+        shared = _find_common_changes(plans)
         for change in shared:
             output.line(f"! all jobs: {plain(change.text)}", "yellow")
-        for plan in made:
+        for plan in plans:
             count = f"  {plan.execution_count} executions" if plan.execution_count else ""
             shadow = "  (shadow)" if plan.shadow and plan.action.done else ""
             output.line(plain(f"{plan.action:9} {plan.job.name}{shadow}{count}"), state_style(plan.action))
             if commands:
-                for line in _command(plan.job.document):
+                for line in _describe_command(plan.job.document):
                     output.line(f"    {plain(line)}", "bold")
-            for text, style in _details(plan, shared):
+            for text, style in _describe_differences(plan, shared):
                 output.line(f"    {plain(text)}", style)
-    for plan in made:
+    for plan in plans:
         for message in (plan.problem, *plan.left_out):
             if message:
-                context.note(f"dkron: {plain(f'{plan.job.name}: {message}')}")
+                context.warn(f"{plan.job.name}: {message}")
 
 
-def _summary(plan: Plan) -> dict[str, Any]:
-    """Return the main facts, which fit on one line."""
+def _summarize(plan: Plan) -> dict[str, Any]:
+    """Return the fields of a job's row in tabular output."""
     document = plan.job.document
     return {
         "name": plan.job.name,
         "action": plan.action.value,
         "executions": plan.execution_count,
         "schedule": document.get("schedule", ""),
-        "command": "\n".join(_command(document)),
+        "command": "\n".join(_describe_command(document)),
     }
 
 
-def _record(plan: Plan) -> dict[str, Any]:
+def _serialize_plan(plan: Plan) -> dict[str, Any]:
     """Return the plan as an object for JSON and YAML."""
     job, fires = plan.job, plan.fires
     return {
-        **_summary(plan),
+        **_summarize(plan),
         "shadow": plan.shadow,
         "problem": plan.problem,
         "differs": plan.differs,
@@ -167,7 +180,7 @@ def _record(plan: Plan) -> dict[str, Any]:
     }
 
 
-def _command(document: dict[str, Any]) -> list[str]:
+def _describe_command(document: dict[str, Any]) -> list[str]:
     """Return the lines of the command that a job runs, its HTTP request, or else its executor."""
     config = document.get("executor_config") or {}
     match document.get("executor"):
@@ -181,14 +194,14 @@ def _command(document: dict[str, Any]) -> list[str]:
             return [executor]
 
 
-def _shared(made: Sequence[Plan]) -> list[ImportChange]:
-    """Return the changes that all jobs have in common, except disabled ones, if there are several."""
-    changed = [plan.job.changes for plan in made if plan.job.document and not plan.job.document.get("disabled")]
+def _find_common_changes(plans: Sequence[Plan]) -> list[ImportChange]:
+    """Return the changes in behaviour that all enabled jobs share, so that the report can list them only once."""
+    changed = [plan.job.changes for plan in plans if plan.job.document and not plan.job.document.get("disabled")]
     return [change for change in changed[0] if all(change in others for others in changed)] if len(changed) > 1 else []
 
 
-def _details(plan: Plan, shared: Sequence[ImportChange]) -> Iterator[tuple[str, str]]:
-    """Yield lines with their styles: what works differently, except for all jobs, and the next fires."""
+def _describe_differences(plan: Plan, shared: Sequence[ImportChange]) -> Iterator[tuple[str, str]]:
+    """Yield (line, style) pairs: the job's changes in behaviour that aren't `shared`, and when it is next due."""
     yield from ((f"! {change.text}", "yellow") for change in plan.job.changes if change not in shared)
     if plan.fires is None or not (plan.fires.source or plan.fires.here):
         return

@@ -6,32 +6,29 @@ import argparse
 import os
 import shlex
 import sys
-from functools import partial
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_data, read_text
 from dkronpy.cli.base.output import plain
-from dkronpy.cli.base.parser import add_command, add_pairs, pair
+from dkronpy.cli.base.parser import Subcommands, add_command, add_pairs, add_repeatable, pair
 from dkronpy.cli.migration.import_jobs import MORE, import_jobs
 from dkronpy.cli.record.command_line import FILES
 from dkronpy.client import DEFAULT_URL
+from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
-    from collections.abc import Callable
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.cli.migration.import_jobs import MatchJobs
     from dkronpy.features.migration.importer.mapped import Mapped
     from dkronpy.features.migration.sources.cron.files import Given
     from dkronpy.features.migration.sources.cron.importer import Crontab
 
-_ENVIRONMENT: Final = Path("/etc/environment")
-_TERMINAL: Final = "/dev/tty"
-_CRONS: Final = ("vixie", "busybox")
+_ENVIRONMENT_FILE: Final = Path("/etc/environment")
+_TERMINAL_DEVICE: Final = "/dev/tty"
+_CRON_DIALECTS: Final = ("vixie", "busybox")
 
 
 def add_commands(group: Subcommands) -> list[ArgumentParser]:
@@ -62,18 +59,18 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     )
     crontab.add_argument(
         "--cron",
-        choices=_CRONS,
+        choices=_CRON_DIALECTS,
         help="which cron reads it: vixie for Debian's and cronie, or busybox, as on Alpine and OpenWrt "
         "(default: as the file's place or content says; otherwise ask if it matters)",
     )
-    crontab.add_argument(
+    add_repeatable(
+        crontab,
         "--name",
+        "LINE=NAME",
+        "name the job of the line with this number, as `# dkronpy name: NAME` above it does",
         dest="names",
-        type=_line_name,
-        action="append",
+        type=_parse_line_name,
         default=[],
-        metavar="LINE=NAME",
-        help="name the job of the line with this number, as `# dkronpy name: NAME` above it does; repeatable",
     )
     crontab.add_argument(
         "--record",
@@ -131,7 +128,7 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     return commands
 
 
-def _line_name(text: str) -> tuple[int, str]:
+def _parse_line_name(text: str) -> tuple[int, str]:
     from dkronpy.core.values.fields import check_name
 
     line, name = pair(text)
@@ -149,23 +146,23 @@ def import_crontab(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.migration.sources.cron.matching import Origin, match_jobs
 
     if arguments.record:
-        return _print_recorded(context, arguments)
+        return _print_wrapped_crontab(context, arguments)
 
-    def read(_now: int) -> list[Mapped]:
-        given = _given(arguments, system=arguments.system)
-        crontabs = [*find_crontabs(arguments.files, given, _read_crontab, partial(_note, context))]
+    def read(_now: TimeNs) -> list[Mapped]:
+        options = _get_crontab_options(arguments, system=arguments.system)
+        crontabs = [*find_crontabs(arguments.files, options, _read_crontab, context.warn)]
         if arguments.names and len(crontabs) > 1:
             raise ValueError("--name is for one crontab: write `# dkronpy name: NAME` above the lines instead")
-        crontabs = [_completed(context, crontab, dict(arguments.names)) for crontab in crontabs]
-        if any(crontab.cron == "vixie" for crontab in crontabs) and (names := _missing_variables()):
-            _note(context, f"cron also sets {names} from {_ENVIRONMENT}: put what the jobs need into the crontab")
+        crontabs = [_apply_user_choices(context, crontab, dict(arguments.names)) for crontab in crontabs]
+        if any(crontab.cron == "vixie" for crontab in crontabs) and (names := _list_pam_variables()):
+            context.warn(f"cron also sets {names} from {_ENVIRONMENT_FILE}: put what the jobs need into the crontab")
         return read_crontabs(crontabs, arguments.prefix)
 
     origin = Origin([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
-    return _import(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
+    return _import_with_tags(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
 
 
-def _given(arguments: Namespace, *, system: bool | None) -> Given:
+def _get_crontab_options(arguments: Namespace, *, system: bool | None) -> Given:
     from dkronpy.features.migration.model.move import CronKind
     from dkronpy.features.migration.sources.cron.files import Given
 
@@ -181,60 +178,57 @@ def _read_crontab(name: str) -> str:
         raise ValueError(f"{display_name(name)}: {error}") from None
 
 
-def _completed(context: Context, crontab: Crontab, names: dict[int, str]) -> Crontab:
-    """Return a crontab with the names for its lines, and with the user's word on its kind of cron if that matters.
+def _apply_user_choices(context: Context, crontab: Crontab, names: dict[int, str]) -> Crontab:
+    """Add the job names from --name to a crontab, and ask the user for its cron dialect if that is unclear and matters.
     Raises ValueError if a name is for a line without a job."""
     from dkronpy.features.migration.model.move import CronKind
     from dkronpy.features.migration.sources.cron.kinds import difference
     from dkronpy.features.migration.sources.cron.lines import entries
 
+    # The crontab only carries a hint on how to set the dialect if the dialect was guessed.
     if crontab.fix and (why := difference(crontab.text)):
-        if answer := _ask(
+        if answer := _ask_for_dialect(
             f"{plain(crontab.name)}, {plain(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
         ):
             crontab = crontab._replace(cron=CronKind(answer), fix="")
         else:
-            _note(context, f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.fix}")
-    if names and (empty := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
-        raise ValueError(f"--name: {crontab.name} has no job in line {min(empty)}")
+            context.warn(f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.fix}")
+    if names and (lines_without_job := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
+        raise ValueError(f"--name: {crontab.name} has no job in line {min(lines_without_job)}")
     return crontab._replace(names=names)
 
 
-def _ask(question: str) -> str:
-    """Return the kind of cron that the user names on the terminal; empty if there is none, or no answer. Standard input
-    may be the crontab."""
+def _ask_for_dialect(question: str) -> str:
+    """Ask the user for the cron dialect. Return an empty text without a terminal or an answer."""
     if not sys.stderr.isatty():
         return ""
     try:
-        with open(_TERMINAL, encoding="utf-8", errors="replace") as terminal:
+        # Standard input may be the crontab itself.
+        with open(_TERMINAL_DEVICE, encoding="utf-8", errors="replace") as terminal:
             while os.tcgetpgrp(terminal.fileno()) == os.getpgrp():  # a process in the background would be stopped
                 sys.stderr.write(f"{question} ")
                 sys.stderr.flush()
                 answer = terminal.readline().strip().lower()
-                if kinds := [kind for kind in _CRONS if kind.startswith(answer)]:
+                if kinds := [kind for kind in _CRON_DIALECTS if kind.startswith(answer)]:
                     return kinds[0] if answer else ""
     except OSError:  # the process has no terminal of its own
         return ""
     return ""
 
 
-def _note(context: Context, text: str) -> None:
-    context.note(f"dkron: {plain(text)}")
-
-
-def _missing_variables() -> str:
+def _list_pam_variables() -> str:
     """Return the names of the variables that PAM gives to the jobs of this machine's cron, if any."""
     try:
-        lines = _ENVIRONMENT.read_text(encoding="utf-8", errors="replace").splitlines()
+        lines = _ENVIRONMENT_FILE.read_text(encoding="utf-8", errors="replace").splitlines()
     except OSError:
         return ""
     names = [line.removeprefix("export ").partition("=")[0].strip() for line in lines if "=" in line]
     return ", ".join(name for name in names if name != "PATH" and not name.startswith("#"))
 
 
-def _print_recorded(context: Context, arguments: Namespace) -> Exit:
-    """Print one crontab with its commands recorded. What can't be decoded or wrapped stays as it is, because the output
-    may replace the crontab at once."""
+def _print_wrapped_crontab(context: Context, arguments: Namespace) -> Exit:
+    """Print a crontab with each command wrapped in `dkron record`. Lines that can't be decoded or wrapped stay as they
+    are, because the output may be piped straight into `crontab -`."""
     from dkronpy.features.migration.importer.lines import text_of
     from dkronpy.features.migration.sources.cron.files import crontab_of
     from dkronpy.features.migration.sources.cron.recording import recorded
@@ -254,20 +248,21 @@ def _print_recorded(context: Context, arguments: Namespace) -> Exit:
         text = data.decode(errors="surrogateescape")
     system = False if name == "-" and arguments.system is None else arguments.system  # `crontab -l` names no users
     try:
-        crontab = crontab_of(name, text, _given(arguments, system=system), partial(_note, context))
-        crontab = _completed(context, crontab, dict(arguments.names))
+        crontab = crontab_of(name, text, _get_crontab_options(arguments, system=system), context.warn)
+        crontab = _apply_user_choices(context, crontab, dict(arguments.names))
     except ValueError as error:
         context.output.write_bytes(data)  # an empty output would replace the crontab, too
         raise CommandError(str(error), Exit.USAGE) from error
-    wrapped = recorded(crontab, arguments.prefix, _record_command(context, crontab))
+    wrapped = recorded(crontab, arguments.prefix, _build_record_command(context, crontab))
     for note in wrapped.notes:
-        _note(context, note)
+        context.warn(note)
     context.output.write_bytes(wrapped.text.encode(errors="surrogateescape"))
     return Exit.OK
 
 
-def _record_command(context: Context, crontab: Crontab) -> str:
-    """Return the shell's text for `dkron record` with this `dkron`, because cron has another PATH, and this server."""
+def _build_record_command(context: Context, crontab: Crontab) -> str:
+    """Return the `dkron record` command for a crontab. It has absolute paths, because cron has a different PATH."""
+    # BusyBox's cron ignores the DKRON_API_… variables in a crontab.
     text, place = (crontab.text, "the crontab") if crontab.cron == "vixie" else ("", "the environment of crond")
     program = Path(sys.argv[0])
     if program.name != "dkron":  # such as `python -m dkronpy`
@@ -286,17 +281,17 @@ def _record_command(context: Context, crontab: Crontab) -> str:
 def import_systemd(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.migration.sources.systemd.importer import read_timers
 
-    return _import(context, arguments, lambda now: read_timers(arguments.files, arguments.prefix, now))
+    return _import_with_tags(context, arguments, lambda now: read_timers(arguments.files, arguments.prefix, now))
 
 
 def import_kubernetes(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.migration.sources.kubernetes.importer import manifests, read_cron_jobs, with_former_names
 
-    def read(_now: int) -> list[Mapped]:
+    def read(_now: TimeNs) -> list[Mapped]:
         documents = [found for name in arguments.files for found in manifests(read_text(name), display_name(name))]
-        return read_cron_jobs(documents, arguments.prefix, arguments.runtime, partial(_note, context))
+        return read_cron_jobs(documents, arguments.prefix, arguments.runtime, context.warn)
 
-    return _import(
+    return _import_with_tags(
         context, arguments, read, lambda found, stored: (with_former_names(found, stored, arguments.prefix), [])
     )
 
@@ -305,15 +300,15 @@ def import_nrpe(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
 
     options = Options(arguments.schedule, arguments.prefix, arguments.concurrency_group)
-    return _import(context, arguments, lambda _now: read_nrpe(arguments.file, options, partial(_note, context)))
+    return _import_with_tags(context, arguments, lambda _now: read_nrpe(arguments.file, options, context.warn))
 
 
-def _import(
-    context: Context, arguments: Namespace, read: Callable[[int], list[Mapped]], match: MatchJobs | None = None
+def _import_with_tags(
+    context: Context, arguments: Namespace, read: Callable[[TimeNs], list[Mapped]], match: MatchJobs | None = None
 ) -> Exit:
     from dkronpy.features.migration.importer.mapped import targeted
 
-    def targeted_jobs(now: int) -> list[Mapped]:
+    def targeted_jobs(now: TimeNs) -> list[Mapped]:
         jobs = read(now)
         if not jobs:
             raise ValueError("no jobs found")

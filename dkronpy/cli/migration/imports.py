@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from dkronpy.cli.base.parser import add_group
+from dkronpy.cli.base.parser import Subcommands, add_group
 from dkronpy.cli.migration import import_acl, import_dkron, import_dsari, import_schedulers
-
-if TYPE_CHECKING:
-    from dkronpy.cli.base.parser import Subcommands
 
 
 def add_commands(commands: Subcommands) -> None:

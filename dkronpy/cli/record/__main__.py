@@ -1,4 +1,4 @@
-"""`python -m dkronpy.cli.record SPOOL`: the deliverer. Only recorders start it."""
+"""Runs the deliverer, the background process that `dkron record` starts to send the runs in a directory to a server."""
 
 from __future__ import annotations
 

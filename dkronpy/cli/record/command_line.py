@@ -1,8 +1,8 @@
-"""Parses the command line of `dkron record` without argparse, which would delay the command."""
+"""Parses the command line of `dkron record` without argparse, whose import would delay the recorded command."""
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -13,9 +13,8 @@ FILES = {
 }
 """The options for TLS with the server, with their environment variables."""
 OPTIONS = ("--api", *FILES, "--schedule", "--timezone", "--grace")
-"""All of them take a value."""
-_NAME = frozenset("abcdefghijklmnopqrstuvwxyz0123456789_-")
-_MAX_NAME = 64
+_JOB_NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789_-")
+_MAX_JOB_NAME_CHARS = 64
 
 
 class Wanted:
@@ -28,21 +27,23 @@ class Wanted:
 
 
 def parse(arguments: Sequence[str]) -> Wanted | None:
-    """Parse the arguments of `dkron`. Returns None for other commands, and for whatever argparse has to explain."""
+    """Parse `record [OPTIONS] JOB [--] COMMAND…`. Return None for anything else, which argparse then handles."""
     options: dict[str, str] = {}
     words: list[str] = []
-    left = [*arguments]
-    while left:
-        word = left.pop(0)
+    remaining = [*arguments]
+    while remaining:
+        word = remaining.pop(0)
         option, equals, value = word.partition("=")
+        # The first two words are `record` and the job's name.
         if len(words) == 2 and (word == "--" or not word.startswith("-")):
-            command = left if word == "--" else [word, *left]
-            valid = command and len(words[1]) <= _MAX_NAME and _NAME.issuperset(words[1])
+            command = remaining if word == "--" else [word, *remaining]
+            valid = command and len(words[1]) <= _MAX_JOB_NAME_CHARS and _JOB_NAME_CHARACTERS.issuperset(words[1])
             return Wanted(words[1], options, command) if valid else None
         if not word.startswith("-"):
             words.append(word)
-        elif option in OPTIONS and (equals or left) and (words or option == "--api" or option in FILES):
-            options[option[2:]] = value if equals else left.pop(0)
+        elif option in OPTIONS and (equals or remaining) and (words or option == "--api" or option in FILES):
+            # Before the word `record`, only the global options are allowed.
+            options[option[2:]] = value if equals else remaining.pop(0)
         else:
             return None
         if words and words[0] != "record":

@@ -1,7 +1,10 @@
-"""Sends recorded runs to their servers until the spool is empty."""
+"""The background process of `dkron record`, which sends recorded runs to their servers and retries until all are sent.
+
+Recorders, the processes that run the commands, leave the runs in a spool directory. `spool.py` describes its layout."""
 
 from __future__ import annotations
 
+import dataclasses
 import fcntl
 import logging
 import os
@@ -17,41 +20,37 @@ from typing import Any, Final
 from dkronpy.cli.record.spool import LOCK
 from dkronpy.client import DEFAULT_URL, Client, ClientError, Conflict, NotFound, Refused
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import DAY, SECOND, TimeNs
 from dkronpy.runner.spool import read_output
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
-_EVERY: Final = 0.5
-"""Seconds between two checks for new output."""
-_GLANCE: Final = 2.0
-"""Seconds between two checks for new runs while a server is away."""
-_FIRST_WAIT, _LONGEST_WAIT = 1.0, 60.0
-"""Seconds before the first retry, and the most before a later one."""
-_TIMEOUT: Final = 10.0
-_PIECE: Final = 256 << 10
-_TURN: Final = 4
-"""The most pieces of output to send before other runs get a turn."""
-_PERMANENT: Final = (400, 409, 413, 422)
-"""The statuses with which a server rejects a run for good."""
-_SETTINGS: Final = ("schedule", "timezone", "grace")
-_RECORDED_WITH: Final = "recorded_with"
-"""The metadata key with the options of `dkron record` that a job has. Only jobs that it created have it."""
-_MAX_AGE: Final = 30 * 86400 * SECOND
-_MAX_RUNS: Final = 10_000
-_MAX_OUTPUT: Final = 256 << 20
-"""Bytes of output in the spool."""
-_MAX_LOG: Final = 1 << 20
-_STARTING: Final = 60
-"""Seconds after which an empty file is damaged: its recorder was killed at once, or the machine lost power."""
-_ACCESS: Final = ("token", "ca-file", "cert-file", "key-file")
-"""What a client needs to reach a server."""
-_REQUIRED: Final = {"job", "started", "host", "api", "token"}
+_OUTPUT_POLL_SECONDS: Final = 0.5
+_SPOOL_POLL_SECONDS: Final = 2.0
+_FIRST_RETRY_SECONDS: Final = 1.0
+_MAX_RETRY_SECONDS: Final = 60.0
+_REQUEST_TIMEOUT_SECONDS: Final = 10.0
+_CHUNK_BYTES: Final = 256 << 10
+_MAX_CHUNKS_PER_TURN: Final = 4
+"""Keeps a running command with much output from delaying the other runs."""
+_PERMANENT_ERROR_STATUSES: Final = (400, 409, 413, 422)
+_JOB_SETTING_FIELDS: Final = ("schedule", "timezone", "grace")
+_OPTIONS_KEY: Final = "recorded_with"
+"""The metadata key that marks a job as created by `dkron record`, and holds the options that it was given."""
+_RETENTION_NS: Final = 30 * DAY
+_MAX_SPOOLED_RUNS: Final = 10_000
+_MAX_SPOOLED_OUTPUT_BYTES: Final = 256 << 20
+_MAX_LOG_BYTES: Final = 1 << 20
+_EMPTY_FILE_GRACE_SECONDS: Final = 60
+"""A run file that stays empty for longer is damaged: its recorder was killed at once, or the machine lost power."""
+_CREDENTIAL_FIELDS: Final = ("token", "ca-file", "cert-file", "key-file")
+_REQUIRED_FIELDS: Final = {"job", "started", "host", "api", "token"}
 
 
 @dataclass
 class SpooledRun:
-    """A run in the spool, and what its server has of it."""
+    """A run in the spool, and the progress of its delivery. `announced` means that its start has been reported."""
 
     path: Path
     fields: dict[str, str]
@@ -60,7 +59,6 @@ class SpooledRun:
     announced: bool = False
     offset: int = 0
     failures: int = 0
-    """How often the server could not take it."""
 
     @property
     def output(self) -> Path:
@@ -75,7 +73,6 @@ class SpooledRun:
         return self.fields["api"] or DEFAULT_URL
 
     def start(self) -> dict[str, Any]:
-        """Return the report of its start."""
         return {
             "host": self.fields["host"],
             "started_at": rfc3339(int(self.fields["started"])),
@@ -84,7 +81,6 @@ class SpooledRun:
         }
 
     def end(self) -> dict[str, Any]:
-        """Return the report of its end."""
         if "ended" not in self.fields:
             last = max(int(self.fields["started"]), self.path.stat().st_mtime_ns)
             error = "dkron record was killed, or the machine stopped, so it is unknown how the command ended"
@@ -100,7 +96,6 @@ class SpooledRun:
         }
 
     def delete(self) -> None:
-        """Delete it from the spool."""
         shutil.rmtree(self.output, ignore_errors=True)
         self.path.unlink(missing_ok=True)
 
@@ -113,21 +108,22 @@ class Server:
     access: dict[str, str]
     """The token, and the files for TLS."""
     newest: str = ""
-    """The newest run for this server."""
-    wait: float = 0.0
+    is_failing: bool = False
     next_try: float = 0.0
+    backoff: Backoff = dataclasses.field(default_factory=lambda: Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS))
 
     def failed(self, error: ClientError) -> None:
-        """Wait longer each time."""
-        if not self.wait:
+        if not self.is_failing:
             log.warning("%s: %s. Trying again until it works", self.client.url, error)
-        self.wait = min(self.wait * 2, _LONGEST_WAIT) or _FIRST_WAIT
-        self.next_try = time.monotonic() + self.wait
+        self.is_failing = True
+        self.next_try = time.monotonic() + self.backoff.next_delay()
 
     def worked(self) -> None:
-        if self.wait:
+        if self.is_failing:
             log.warning("%s works again", self.client.url)
-        self.wait = self.next_try = 0.0
+        self.is_failing = False
+        self.next_try = 0.0
+        self.backoff.reset()
 
 
 class Deliverer:
@@ -141,18 +137,19 @@ class Deliverer:
     def deliver(self) -> bool:
         """Send all runs until the spool is empty. If SIGTERM arrives, make a last attempt and return False."""
         stopping = False
-        while self._read():
+        while self._read_spool():
+            # A failure postpones all runs of a server, so a run that keeps failing must not go first.
             for run in sorted(self._runs.values(), key=lambda run: run.failures):
                 server = self._servers[run.server]
                 if stopping or server.next_try <= time.monotonic():
-                    _try(run, server)
+                    _send_run(run, server)
             self._prune()
             if stopping:
                 return False
             stopping = self._wait()
         return True
 
-    def _read(self) -> bool:
+    def _read_spool(self) -> bool:
         """Read the spool. Returns whether it has any runs."""
         runs: dict[str, SpooledRun] = {}
         for path in sorted((self._spool / "runs").glob("*")):
@@ -165,14 +162,14 @@ class Deliverer:
         return bool(runs)
 
     def _connect(self, run: SpooledRun) -> bool:
-        """Make a client for the run's server. The newest token and certificates count, because earlier ones may have
-        been wrong."""
+        """Create a client for the run's server, or drop the run and return False if its URL or token is invalid. The
+        credentials of the newest run are used, because the user may have corrected them."""
         server = self._servers.get(run.server)
-        access = {name.replace("-", "_"): run.fields.get(name, "") for name in _ACCESS}
+        access = {name.replace("-", "_"): run.fields.get(name, "") for name in _CREDENTIAL_FIELDS}
         if server is None or run.path.name > server.newest:
             if server is None or access != server.access:
                 try:
-                    server = Server(Client(run.server, timeout=_TIMEOUT, **access), access)
+                    server = Server(Client(run.server, timeout=_REQUEST_TIMEOUT_SECONDS, **access), access)
                 except ValueError as error:
                     _drop(run, error)
                     return False
@@ -183,26 +180,28 @@ class Deliverer:
 
     def _wait(self) -> bool:
         """Wait until there may be something to send, or another run. Returns whether SIGTERM has arrived."""
-        end = time.monotonic() + self._pause()
-        before = self._changed()
-        while self._changed() == before:
-            left = max(end - time.monotonic(), 0)
-            if signal.sigtimedwait([signal.SIGTERM], min(left, _GLANCE)) is not None:
+        end = time.monotonic() + self._compute_idle_seconds()
+        before = self._get_spool_mtime()
+        while self._get_spool_mtime() == before:
+            remaining = max(end - time.monotonic(), 0)
+            if signal.sigtimedwait([signal.SIGTERM], min(remaining, _SPOOL_POLL_SECONDS)) is not None:
                 return True
-            if left <= _GLANCE:
+            if remaining <= _SPOOL_POLL_SECONDS:
                 break
         return False
 
-    def _changed(self) -> int:
-        """Return when a run was last added or deleted (ns)."""
+    def _get_spool_mtime(self) -> TimeNs:
+        """Return when a run was last added or deleted."""
         runs = self._spool / "runs"
         return runs.stat().st_mtime_ns if runs.exists() else 0
 
-    def _pause(self) -> float:
+    def _compute_idle_seconds(self) -> float:
         """Return the seconds until there may be something to send."""
         now = time.monotonic()
-        left = [run for run in self._runs.values() if run.path.exists()]
-        waits = (max(self._servers[run.server].next_try - now, _EVERY if run.running else 0) for run in left)
+        runs = [run for run in self._runs.values() if run.path.exists()]
+        waits = (
+            max(self._servers[run.server].next_try - now, _OUTPUT_POLL_SECONDS if run.running else 0) for run in runs
+        )
         return min(waits, default=0)
 
     def _prune(self) -> None:
@@ -213,12 +212,12 @@ class Deliverer:
         ended = [run for run in self._runs.values() if not run.running and run.path.exists()]
         size = 0
         for number, run in enumerate(reversed(ended)):
-            if number >= _MAX_RUNS or int(run.fields["started"]) < time.time_ns() - _MAX_AGE:
+            if number >= _MAX_SPOOLED_RUNS or int(run.fields["started"]) < time.time_ns() - _RETENTION_NS:
                 _drop(run, "the spool keeps 10,000 runs, for 30 days")
                 continue
-            own = sum(file.stat().st_size for file in run.output.glob("*"))
-            size += own
-            if own and size > _MAX_OUTPUT:
+            run_bytes = sum(file.stat().st_size for file in run.output.glob("*"))
+            size += run_bytes
+            if run_bytes and size > _MAX_SPOOLED_OUTPUT_BYTES:
                 log.error("dropped the output of %s, run %s: the spool keeps 256 MiB", run.job, run.path.name)
                 shutil.rmtree(run.output, ignore_errors=True)
 
@@ -228,32 +227,34 @@ def _read_run(path: Path) -> SpooledRun | None:
     try:
         with path.open("rb") as file:
             data = file.read()
-            running = not data or not _lock(file.fileno(), fcntl.LOCK_SH)
+            # The recorder holds an exclusive lock until it has written the result.
+            running = not data or not _try_lock(file.fileno(), fcntl.LOCK_SH)
             if not running:
+                # The recorder may have finished between the first read and the lock.
                 file.seek(0)
                 data = file.read()
-            elif not data and os.fstat(file.fileno()).st_mtime > time.time() - _STARTING:
+            elif not data and os.fstat(file.fileno()).st_mtime > time.time() - _EMPTY_FILE_GRACE_SECONDS:
                 return None
     except FileNotFoundError:
         return None
     pairs = [part.partition("=")[::2] for part in data.decode(errors="replace").split("\0")]
     fields = {name: value for name, value in pairs if name != "word"}
-    if not fields.keys() >= _REQUIRED or not fields["started"].isdecimal():
+    if not fields.keys() >= _REQUIRED_FIELDS or not fields["started"].isdecimal():
         log.error("deleted %s, which is damaged", path)
         path.unlink(missing_ok=True)
         return None
     return SpooledRun(path, fields, shlex.join(value for name, value in pairs if name == "word"), running)
 
 
-def _try(run: SpooledRun, server: Server) -> None:
-    """Send what is new of a run, and delete it once the server has everything."""
+def _send_run(run: SpooledRun, server: Server) -> None:
+    """Send the parts of a run that the server lacks, and delete the run from the spool once it is complete."""
     try:
         if not run.announced:
             _prepare_job(server.client, run)
             server.client.put_record(run.job, run.path.name, run.start())
             run.announced = True
-        for _ in range(_TURN if run.running else sys.maxsize):
-            start, data = read_output(run.output, run.offset, _PIECE)
+        for _ in range(_MAX_CHUNKS_PER_TURN if run.running else sys.maxsize):
+            start, data = read_output(run.output, run.offset, _CHUNK_BYTES)
             if not data:
                 break
             server.client.put_record_output(run.job, run.path.name, start, data)
@@ -263,7 +264,7 @@ def _try(run: SpooledRun, server: Server) -> None:
             run.delete()
         server.worked()
     except ClientError as error:
-        if isinstance(error, Refused) and error.status in _PERMANENT:
+        if isinstance(error, Refused) and error.status in _PERMANENT_ERROR_STATUSES:
             _drop(run, error)
         else:
             run.failures += 1
@@ -274,21 +275,22 @@ def _try(run: SpooledRun, server: Server) -> None:
 
 def _prepare_job(client: Client, run: SpooledRun) -> None:
     """Create the job if it doesn't exist. If `dkron record` created it with other options, change it."""
-    settings = {name: run.fields[name] for name in _SETTINGS if run.fields.get(name)}
+    settings = {name: run.fields[name] for name in _JOB_SETTING_FIELDS if run.fields.get(name)}
     options = shlex.join(word for name, value in settings.items() for word in (f"--{name}", value))
     if "schedule" in settings and "timezone" not in settings:
-        settings["timezone"] = _machine_zone()
+        settings["timezone"] = _get_machine_zone()
     try:
         job, etag = client.read_job(run.job)
     except NotFound:
-        new = {"name": run.job, "executor": "external", "metadata": {_RECORDED_WITH: options}}
+        new = {"name": run.job, "executor": "external", "metadata": {_OPTIONS_KEY: options}}
         if not _put_job(client, {**new, **settings}, options, create=True):
+            # Invalid options must not cost the run, so create the job without them.
             _put_job(client, new, "", create=True)
         return
     metadata: dict[str, str] = job["metadata"] or {}
-    if metadata.get(_RECORDED_WITH, options) != options:
+    if metadata.get(_OPTIONS_KEY, options) != options:
         changed = {"schedule": "", "timezone": "", "grace": "60s", **settings}
-        _put_job(client, {**job, **changed, "metadata": {**metadata, _RECORDED_WITH: options}}, options, etag=etag)
+        _put_job(client, {**job, **changed, "metadata": {**metadata, _OPTIONS_KEY: options}}, options, etag=etag)
 
 
 def _put_job(client: Client, job: dict[str, Any], options: str, *, etag: str = "", create: bool = False) -> bool:
@@ -301,7 +303,7 @@ def _put_job(client: Client, job: dict[str, Any], options: str, *, etag: str = "
     except Refused as error:
         if error.status != 400:
             raise
-        if not options:  # the server is older than external jobs, and will be upgraded
+        if not options:  # the server is too old for external jobs; keep the run until it is upgraded
             raise ClientError(f"job {job['name']} can't be created: {error}") from error
         problems = "; ".join(f"{field.field}: {field.message}" for field in error.errors)
         log.error("%s does not get the options %s: %s", job["name"], options, problems or error)
@@ -309,7 +311,7 @@ def _put_job(client: Client, job: dict[str, Any], options: str, *, etag: str = "
     return True
 
 
-def _machine_zone() -> str:
+def _get_machine_zone() -> str:
     """Return the time zone by which cron runs jobs on this machine; UTC if it has no IANA name."""
     os.environ.pop("TZ", None)
     from dkronpy.core.schedule import ScheduleError, local_zone
@@ -326,7 +328,7 @@ def _drop(run: SpooledRun, reason: object) -> None:
     run.delete()
 
 
-def _lock(file: int, kind: int) -> bool:
+def _try_lock(file: int, kind: int) -> bool:
     """Lock a file unless another process has locked it. Returns whether that worked."""
     try:
         fcntl.flock(file, kind | fcntl.LOCK_NB)
@@ -336,12 +338,12 @@ def _lock(file: int, kind: int) -> bool:
 
 
 def main(spool: Path) -> None:
-    """Deliver what is in the spool. The recorder has locked it and made the log standard error."""
-    if os.fstat(2).st_size > _MAX_LOG:
+    """Deliver the runs in a spool. This process inherits the spool's lock, and its log file as standard error."""
+    if os.fstat(2).st_size > _MAX_LOG_BYTES:
         os.ftruncate(2, 0)
     logging.basicConfig(format="%(asctime)s %(message)s")
     while Deliverer(spool).deliver():
         fcntl.flock(LOCK, fcntl.LOCK_UN)
-        # A recorder that found the spool locked relies on this process.
-        if not any((spool / "runs").glob("*")) or not _lock(LOCK, fcntl.LOCK_EX):
+        # A recorder that found the spool locked has started no deliverer, so look again after unlocking.
+        if not any((spool / "runs").glob("*")) or not _try_lock(LOCK, fcntl.LOCK_EX):
             return

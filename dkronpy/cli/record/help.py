@@ -1,16 +1,12 @@
-"""`dkron record`: describes the command for its help and the completion of shells. `recorder.py` carries it out."""
+"""Declares `dkron record` to argparse, for its help and for shell completion. `recorder.py` implements the command."""
 
 from __future__ import annotations
 
 import argparse
-from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.cli.record.command_line import OPTIONS, Wanted
-
-if TYPE_CHECKING:
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -28,7 +24,7 @@ created. See docs/elsewhere.md.""",
             "30 2 * * * dkron record --schedule '30 2 * * *' backup -- /opt/backup.sh   # in a crontab",
         ],
     )
-    record.add_argument("job", metavar="JOB", type=_job_name)
+    record.add_argument("job", metavar="JOB", type=_parse_job_name)
     record.add_argument("command", metavar="COMMAND", nargs="+", help="the command and its arguments, after --")
     record.add_argument("--schedule", metavar="SCHEDULE", help="when the command is due; without a run, it is missed")
     record.add_argument("--timezone", metavar="ZONE", help="the schedule's time zone (default: this machine's)")
@@ -36,14 +32,14 @@ created. See docs/elsewhere.md.""",
 
 
 def record_command(_context: Context, arguments: argparse.Namespace) -> int:
-    """Record what `dkronpy.cli.record.command_line` leaves to argparse, such as a job whose name isn't ASCII."""
+    """Handle the command lines that the fast parser in `command_line.py` rejects, such as a non-ASCII job name."""
     from dkronpy.cli.record.recorder import record
 
     options = {option[2:]: getattr(arguments, option[2:].replace("-", "_"), None) for option in OPTIONS}
     return record(Wanted(arguments.job, {name: value for name, value in options.items() if value}, arguments.command))
 
 
-def _job_name(text: str) -> str:
+def _parse_job_name(text: str) -> str:
     from dkronpy.core.values.fields import check_name
 
     try:

@@ -1,8 +1,9 @@
-"""Runs a command, and records it with its output."""
+"""Runs the command of `dkron record`, and copies its output and result to a spool directory. A background process, the
+deliverer, sends them to a server. A failure to record never keeps the command from running."""
 
 from __future__ import annotations
 
-import _signal as signal
+import _signal as signal  # `signal` itself imports `enum`, which would delay the command
 import _thread
 import errno
 import os
@@ -11,7 +12,7 @@ import select
 from dkronpy.cli.record.spool import PAUSE, Recording
 from dkronpy.runner.system.measured import measured
 
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from resource import struct_rusage
 
@@ -21,25 +22,21 @@ if TYPE_CHECKING:
 
 # ---- Passes on what the command writes to standard output and standard error, and records it.
 
-_CAPACITY = 1 << 16
-"""The most bytes that a pipe or terminal holds."""
-_NULL = os.makedev(1, 3)
+_PIPE_CAPACITY_BYTES = 1 << 16
+_DEV_NULL_DEVICE = os.makedev(1, 3)
 
 
 class CommandOutput:
-    """One output of the command: a pipe, or a terminal if the recorder's own output is one.
+    """Copies an output stream of the command, in a thread, to this process's own stream and to the spool (`tail`).
 
-    `targets` are the command's descriptors that lead there. What arrives goes to the first of them, as the recorder has
-    it, and to the `tail`."""
+    `targets` are the command's descriptors that are relayed: 1, 2 or both. The command writes to a pipe, or to a
+    pseudo-terminal if the original stream is a terminal."""
 
-    def __init__(self, targets: tuple[int, ...], tail: Tail | None, ended: int) -> None:
-        """Begin to pass on. Once `ended` can be read, stop as soon as nothing more is there. Raises OSError, or
-        RuntimeError if there can't be another thread."""
+    def __init__(self, targets: tuple[int, ...], tail: Tail | None, exit_pipe: int) -> None:
+        """Start the thread. `exit_pipe` becomes readable when the command has exited. Raises OSError and
+        RuntimeError."""
         self.targets = targets
-        self.entrance = -1
-        """The command's end."""
         self.open = True
-        """Whether a process still has it open."""
         self._target = targets[0]
         self._tail = tail
         self.terminal: Terminal | None = None
@@ -47,22 +44,22 @@ class CommandOutput:
             from dkronpy.cli.record.terminal import Terminal
 
             self.terminal = Terminal(self._target)
-            self._source, self.entrance = self.terminal.source, self.terminal.entrance
+            self._read_end, self.entrance = self.terminal.source, self.terminal.entrance
         else:
-            self._source, self.entrance = os.pipe()
+            self._read_end, self.entrance = os.pipe()
         self._done = _thread.allocate_lock()
         self._done.acquire()
-        _thread.start_new_thread(self._pass_on, (ended,))
+        _thread.start_new_thread(self._relay, (exit_pipe,))
 
     def finish(self) -> None:
-        """Wait until everything that the command wrote has been passed on.
+        """Wait until all output of the command has been relayed.
 
-        A process that the command has left behind may still write. So `cat` takes over, and the caller gets the exit
+        A background process of the command may still write. `cat` then takes over, so that the caller gets the exit
         code at once."""
         self._done.acquire()
         if self.open:
             null = os.open(os.devnull, os.O_RDWR)
-            pairs = ((self._source, 0), (self._target, 1), (null, 2))
+            pairs = ((self._read_end, 0), (self._target, 1), (null, 2))
             actions = [(os.POSIX_SPAWN_DUP2, *pair) for pair in pairs]
             defaults = (signal.SIGPIPE,)
             try:
@@ -70,87 +67,90 @@ class CommandOutput:
             except OSError:
                 pass  # the exit code matters more than what may still come
 
-    def _pass_on(self, ended: int) -> None:
+    def _relay(self, exit_pipe: int) -> None:
         try:
             events = select.poll()
-            events.register(self._source, select.POLLIN)
-            events.register(ended, select.POLLIN)
-            left = _CAPACITY  # after the command has ended
-            patience = None
-            while left > 0:
-                ready = {descriptor for descriptor, _ in events.poll(patience)}
+            events.register(self._read_end, select.POLLIN)
+            events.register(exit_pipe, select.POLLIN)
+            # After the command exits, at most one full pipe can be its output. More comes from background processes.
+            remaining = _PIPE_CAPACITY_BYTES
+            timeout_ms = None
+            while remaining > 0:
+                ready = {descriptor for descriptor, _ in events.poll(timeout_ms)}
                 if self.terminal:
                     self.terminal.share_modes()
                 if not ready:
-                    patience = None
+                    timeout_ms = None
                     if self._tail:
                         self._tail.flush()
                     continue
-                if self._source not in ready:
+                if self._read_end not in ready:
                     return
-                data = _read(self._source)
+                data = _read(self._read_end)
                 if not data or not write(self._target, data):
-                    os.close(self._source)  # the command notices, if the reader of its output has gone
+                    os.close(self._read_end)  # passes a broken pipe on to the command
                     self.open = False
                     return
-                patience = PAUSE * 1000
+                timeout_ms = PAUSE * 1000
                 if self._tail:
                     self._tail.add(data)
-                if ended in ready:
-                    left -= len(data)
+                if exit_pipe in ready:
+                    remaining -= len(data)
         finally:
             self._done.release()
 
 
-def recorded_outputs(tail: Tail | None, ended: int) -> list[CommandOutput]:
-    """Return the outputs to record. If standard output goes to a file of its own, it is data, such as a dump, and stays
-    out of the record. Together with standard error, it is a log."""
+def recorded_outputs(tail: Tail | None, exit_pipe: int) -> list[CommandOutput]:
+    """Start a relay for each stream to record. Standard output that is redirected to a file of its own counts as data,
+    such as a database dump, and is not recorded. If it shares a file with standard error, it counts as a log."""
     out, error = os.fstat(1), os.fstat(2)
     if (out.st_dev, out.st_ino) == (error.st_dev, error.st_ino):
-        wanted = [(1, 2)]
+        target_groups = [(1, 2)]
     else:
-        wanted = [(1,), (2,)] if _is_read(out) else [(2,)]
+        target_groups = [(1,), (2,)] if _is_log_destination(out) else [(2,)]
     outputs: list[CommandOutput] = []
-    for targets in wanted:
+    for targets in target_groups:
         try:
-            outputs.append(CommandOutput(targets, tail, ended))
+            outputs.append(CommandOutput(targets, tail, exit_pipe))
         except (OSError, RuntimeError):
             pass  # too many files, terminals or threads: the command writes there directly
     return outputs
 
 
-def _is_read(about: os.stat_result) -> bool:
-    """Whether a program or a person reads what is written there: a pipe, a socket or a terminal. /dev/null counts, too,
-    because crontabs often drop output that explains a failure."""
-    return about.st_mode & 0o170000 in (0o010000, 0o140000) or about.st_rdev == _NULL or os.isatty(1)
+def _is_log_destination(stat: os.stat_result) -> bool:
+    """Return whether standard output is a pipe, a socket or a terminal. /dev/null counts too, because crontabs often
+    discard output that explains a failure."""
+    # The numbers are S_IFMT, S_IFIFO and S_IFSOCK.
+    return stat.st_mode & 0o170000 in (0o010000, 0o140000) or stat.st_rdev == _DEV_NULL_DEVICE or os.isatty(1)
 
 
 def _read(source: int) -> bytes:
     """Return the next bytes; empty at the end."""
     try:
-        return os.read(source, _CAPACITY)
+        return os.read(source, _PIPE_CAPACITY_BYTES)
     except OSError:
         return b""  # no process has the terminal open any more
 
 
 def write(target: int, data: bytes) -> bool:
     """Write everything. Returns False if there is no reader any more."""
-    left = memoryview(data)
-    while left:
+    remaining = memoryview(data)
+    while remaining:
         try:
-            left = left[os.write(target, left) :]
+            remaining = remaining[os.write(target, remaining) :]
         except BlockingIOError:
             waiting = select.poll()
             waiting.register(target, select.POLLOUT)
             waiting.poll()
         except OSError as error:
-            return error.errno not in (errno.EPIPE, errno.ECONNRESET)  # such as a full disk: only the record has it
+            # After other errors, such as a full disk, the output is still recorded.
+            return error.errno not in (errno.EPIPE, errno.ECONNRESET)
     return True
 
 
-# ---- Runs a command and records it. The command and its caller notice nothing of that.
+# ---- Runs the command, with the signals, environment and exit code that it would have without the recorder.
 
-_WATCHED = (
+_HANDLED_SIGNALS = (
     signal.SIGCHLD,
     signal.SIGHUP,
     signal.SIGINT,
@@ -160,49 +160,51 @@ _WATCHED = (
     signal.SIGUSR2,
     signal.SIGWINCH,
 )
-_SOON, _LATER = 0.3, 3600.0
-"""Seconds after which the recorder starts a deliverer while the command runs, so that the cluster shows the run. Then
-it checks at this interval whether there still is one."""
-_NOT_EXECUTABLE, _NOT_FOUND = 126, 127
-"""Exit codes of shells."""
+_FIRST_DELIVERY_SECONDS = 0.3
+"""If the command runs for longer, a deliverer is started early, so that the cluster shows the run in progress."""
+_DELIVERER_CHECK_SECONDS = 3600.0
+# Shells use the same exit codes.
+_EXIT_NOT_EXECUTABLE = 126
+_EXIT_NOT_FOUND = 127
 
 
-def record(wanted: Wanted) -> int:
-    """Run the command. Returns its exit code, or 128 and the number of the signal that ended it."""
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, _WATCHED)
+def record(arguments: Wanted) -> int:
+    """Run the command. Return its exit code, or 128 plus the number of the signal that ended it."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
+    # If the caller ignores SIGCHLD, the kernel would discard the command's exit status.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     try:
         while os.open(os.devnull, os.O_RDWR) < 3:
-            pass  # the caller has closed a standard stream: otherwise a file would get its number
+            pass  # fill closed standard streams, so that no other file gets their descriptors
     except OSError:
         pass
-    recording = Recording(wanted)
+    recording = Recording(arguments)
     outputs: list[CommandOutput] = []
-    running = -1
+    exit_writer = -1
     try:
-        ended, running = os.pipe()
-        outputs = recorded_outputs(recording.output, ended)
+        exit_pipe, exit_writer = os.pipe()
+        outputs = recorded_outputs(recording.output, exit_pipe)
     except OSError:
         pass  # too many open files
     try:
-        process = _start(wanted.command, outputs, mask)
+        process = _start(arguments.command, outputs, mask)
     except OSError as problem:
-        error = f"cannot run {wanted.command[0]}: {problem.strerror}"
+        error = f"cannot run {arguments.command[0]}: {problem.strerror}"
         write(2, os.fsencode(f"dkron: {error}\n"))
-        code = _NOT_FOUND if isinstance(problem, FileNotFoundError) else _NOT_EXECUTABLE
+        code = _EXIT_NOT_FOUND if isinstance(problem, FileNotFoundError) else _EXIT_NOT_EXECUTABLE
         recording.end(code, error)
         recording.deliver()
         return code
     for output in outputs:
         os.close(output.entrance)
-    status, used = _wait(process, outputs, recording)
+    status, usage = _wait(process, outputs, recording)
     result = os.waitstatus_to_exitcode(status)
-    if running >= 0:
-        os.close(running)
+    if exit_writer >= 0:
+        os.close(exit_writer)  # tells the relays that the command has exited
     for output in outputs:
         output.finish()
     code = result if result >= 0 else 128 - result
-    recording.end(code, usage=measured(used))
+    recording.end(code, usage=measured(usage))
     recording.deliver()
     if result == -signal.SIGINT:  # Ctrl-C ends the loop of a shell only if its command dies of it
         signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -214,8 +216,8 @@ def record(wanted: Wanted) -> int:
 def _start(command: list[str], outputs: list[CommandOutput], mask: set[int]) -> int:
     """Start the command and return its process id. Raises OSError."""
     actions = [(os.POSIX_SPAWN_DUP2, output.entrance, target) for output in outputs for target in output.targets]
-    ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # by Python
-    environment = _environment()
+    ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # Python ignores these, and the command must not inherit that
+    environment = _get_caller_environment()
     try:
         return os.posix_spawnp(
             command[0], command, environment, file_actions=actions, setsigmask=mask, setsigdef=ignored
@@ -228,36 +230,36 @@ def _start(command: list[str], outputs: list[CommandOutput], mask: set[int]) -> 
     return os.posix_spawn("/bin/sh", script, environment, file_actions=actions, setsigmask=mask, setsigdef=ignored)
 
 
-def _environment() -> dict[str, str]:
+def _get_caller_environment() -> dict[str, str]:
     """Return the environment as the recorder's caller set it. In the locale C, Python adds LC_CTYPE to it."""
     environment = dict(os.environ)
     if environment.get("LC_CTYPE") in ("C.UTF-8", "C.utf8", "UTF-8"):
         try:
             with open("/proc/self/environ", "rb") as file:
-                given = file.read()
+                original = file.read()
         except OSError:
             return environment
-        if not any(variable.startswith(b"LC_CTYPE=") for variable in given.split(b"\0")):
+        if not any(variable.startswith(b"LC_CTYPE=") for variable in original.split(b"\0")):
             del environment["LC_CTYPE"]
     return environment
 
 
 def _wait(process: int, outputs: list[CommandOutput], recording: Recording) -> tuple[int, struct_rusage]:
-    """Wait for the command and pass signals on to it. Returns its status and what it has used, as `os.wait4` does."""
-    patience = _SOON
+    """Wait for the command, and forward signals to it. Return its wait status and resource usage."""
+    timeout_seconds = _FIRST_DELIVERY_SECONDS
     while True:
-        event = signal.sigtimedwait(_WATCHED, patience)
+        event = signal.sigtimedwait(_HANDLED_SIGNALS, timeout_seconds)
         if event is None:
             recording.deliver()
-            patience = _LATER
+            timeout_seconds = _DELIVERER_CHECK_SECONDS
         elif event.si_signo == signal.SIGCHLD:
-            ended, status, used = os.wait4(process, os.WNOHANG)
+            ended, status, usage = os.wait4(process, os.WNOHANG)
             if ended:
-                return status, used
+                return status, usage
         elif event.si_signo == signal.SIGWINCH:
             for output in outputs:
                 if output.terminal:
                     output.terminal.resize()
             os.kill(process, signal.SIGWINCH)
-        elif event.si_code <= 0:  # those of the kernel, such as for Ctrl-C, have reached the command, too
+        elif event.si_code <= 0:  # sent by a process; the kernel's signals, such as Ctrl-C, reach the command anyway
             os.kill(process, event.si_signo)

@@ -1,4 +1,5 @@
-"""The spool, and the ends of outputs in it."""
+"""Writes the runs of `dkron record` to a spool, a directory in which they wait for a server. A recorder is the process
+that runs one command. The deliverer is the background process that sends a spool's runs."""
 
 from __future__ import annotations
 
@@ -12,35 +13,35 @@ import time
 from dkronpy.cli.record.command_line import FILES
 from dkronpy.runner.system.libc import spawn_in_session
 
-TYPE_CHECKING = False
+TYPE_CHECKING = False  # importing `typing` would take too long
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from dkronpy.cli.record.command_line import Wanted
+    from dkronpy.core.values.units import DurationNs
 
 # ---- Writes the end of a run's output to the spool.
 
 CAP = 1 << 20
 """The spool keeps at least this many bytes of a longer output."""
 PAUSE = 0.25
-"""Seconds between two writes. A command that writes faster than the disk is not slowed down: what would be deleted soon
-is never written."""
+"""Output is buffered for this long, so that the disk never slows a command down. Bytes that drop out of the tail in the
+meantime are never written."""
 
 
 class Tail:
-    """The output of one run, in at most two files. Their format is that of `dkronpy.runner.spool`. Bytes that can't be
-    written are missing."""
+    """Keeps the end of one run's output in at most two files, each named after the offset of its first byte, as in
+    `dkronpy.runner.spool`. Bytes that can't be written are lost."""
 
     def __init__(self, directory: str) -> None:
         self._directory = directory
         self._lock = _thread.allocate_lock()
-        self._held: list[bytes] = []
-        self._held_size = 0
-        self._written = 0.0
+        self._buffer: list[bytes] = []
+        self._buffer_size = 0
+        self._last_write_seconds = 0.0
         self._file = -1
-        self._end = 0
-        """Where the next byte in the open file belongs."""
-        self._starts: list[int] = []
+        self._next_offset = 0
+        self._file_offsets: list[int] = []
         self.size = 0
         """The size of the whole output."""
 
@@ -48,43 +49,43 @@ class Tail:
         """Add the next bytes. Call `flush` if no more have come for a while."""
         with self._lock:
             self.size += len(data)
-            self._held.append(data)
-            self._held_size += len(data)
-            while self._held_size - len(self._held[0]) >= CAP:
-                self._held_size -= len(self._held.pop(0))
-            if time.monotonic() - self._written >= PAUSE:
+            self._buffer.append(data)
+            self._buffer_size += len(data)
+            while self._buffer_size - len(self._buffer[0]) >= CAP:
+                self._buffer_size -= len(self._buffer.pop(0))
+            if time.monotonic() - self._last_write_seconds >= PAUSE:
                 self._write()
 
     def flush(self) -> None:
-        """Write what is still held back."""
         with self._lock:
-            if self._held:
+            if self._buffer:
                 self._write()
 
     def _write(self) -> None:
-        data, start = b"".join(self._held), self.size - self._held_size
-        self._held.clear()
-        self._held_size = 0
-        self._written = time.monotonic()
+        data, start = b"".join(self._buffer), self.size - self._buffer_size
+        self._buffer.clear()
+        self._buffer_size = 0
+        self._last_write_seconds = time.monotonic()
         written = 0
         try:
-            if self._file < 0 or start != self._end or start - self._starts[-1] >= CAP:
+            # A file holds consecutive bytes, so a gap in the output needs a new file.
+            if self._file < 0 or start != self._next_offset or start - self._file_offsets[-1] >= CAP:
                 self._open(start)
             written = os.write(self._file, data)
         except OSError:
             pass  # the disk is full
-        self._end = start + written
+        self._next_offset = start + written
 
     def _open(self, start: int) -> None:
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
-        if not self._starts:
+        if not self._file_offsets:
             os.makedirs(self._directory, 0o700, exist_ok=True)
-        if len(self._starts) > 1:
-            os.unlink(f"{self._directory}/{self._starts.pop(0)}")
+        if len(self._file_offsets) > 1:
+            os.unlink(f"{self._directory}/{self._file_offsets.pop(0)}")
         self._file = os.open(f"{self._directory}/{start}", os.O_WRONLY | os.O_CREAT, 0o600)
-        self._starts.append(start)
+        self._file_offsets.append(start)
 
 
 # ---- The spool: what a user's recorders have written and the deliverer has not sent yet.
@@ -96,14 +97,14 @@ class Tail:
 #
 # A user has up to three spools. Each is used if the ones before it are not writable.
 
-_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(__file__))))
+_IMPORT_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(__file__))))
 LOCK = 3
 """The descriptor on which a deliverer gets the lock of its spool."""
 
 
 def spools() -> Iterator[str]:
-    """Yield the directories that can be this user's spools, in the order of preference: at home, and for a home that
-    isn't the user's or a full disk, in /var/tmp and in memory."""
+    """Yield this user's possible spools in order of preference. /var/tmp and /dev/shm are fallbacks for a home
+    directory that belongs to another user, or whose disk is full."""
     user = os.geteuid()
     state = os.environ.get("XDG_STATE_HOME") or f"{os.environ.get('HOME', '')}/.local/state"
     existing = state
@@ -116,36 +117,37 @@ def spools() -> Iterator[str]:
 
 
 class Recording:
-    """Writes one run to a spool. Problems never reach the caller: what can't be written is missing.
+    """Writes one run to a spool, and ignores write errors. `output` is None if no spool is writable."""
 
-    `output` is None if no spool is writable."""
-
-    def __init__(self, wanted: Wanted) -> None:
-        self._started, self._begun = time.time_ns(), time.monotonic_ns()
+    def __init__(self, arguments: Wanted) -> None:
+        self._started, self._started_monotonic = time.time_ns(), time.monotonic_ns()
         self._id = f"{self._started}-{os.urandom(4).hex()}"
         api, token = (os.environ.get(f"DKRON_API_{name}", "") for name in ("URL", "TOKEN"))
-        fields = {"job": wanted.job, "started": self._started, "host": os.uname().nodename, "api": api, "token": token}
-        fields |= wanted.options | _files(wanted.options)
+        host = os.uname().nodename
+        fields = {"job": arguments.job, "started": self._started, "host": host, "api": api, "token": token}
+        fields |= arguments.options | _resolve_tls_files(arguments.options)
         text = "\0".join(f"{name}={value}" for name, value in fields.items())
-        self._run, self._spool = _create(self._id, os.fsencode("\0word=".join([text, *wanted.command])))
+        text += "".join(f"\0word={word}" for word in arguments.command)
+        self._run_file, self._spool = _create_run_file(self._id, os.fsencode(text))
         self.output = Tail(f"{self._spool}/output/{self._id}") if self._spool else None
 
-    def end(self, exit_code: int, error: str = "", usage: tuple[int, int | None] | None = None) -> None:
-        """Write the result. `usage` is the command's processor time (ns) and peak memory (bytes), if known."""
+    def end(self, exit_code: int, error: str = "", usage: tuple[DurationNs, int | None] | None = None) -> None:
+        """Write the result. `usage` is the command's processor time and peak memory (bytes), if known."""
         if self.output is None:
             return
         self.output.flush()
-        finished = self._started + time.monotonic_ns() - self._begun
+        finished = self._started + time.monotonic_ns() - self._started_monotonic
         cpu, memory = usage or ("", None)
+        # `ended` comes last, so that the deliverer can tell a complete result from a partly written one.
         text = (
             f"\0size={self.output.size}\0exit_code={exit_code}\0error={error}\0cpu={cpu}\0max_memory={memory or ''}"
             f"\0finished={finished}\0ended="
         )
         try:
-            os.write(self._run, os.fsencode(text))
+            os.write(self._run_file, os.fsencode(text))
         except OSError:
             pass  # the deliverer reports the run as lost
-        os.close(self._run)
+        os.close(self._run_file)
 
     def deliver(self) -> None:
         """Start a deliverer for each of the user's spools that has runs and no deliverer."""
@@ -154,30 +156,31 @@ class Recording:
                 if spool == self._spool or (_is_private(spool) and os.listdir(f"{spool}/runs")):
                     _start_deliverer(spool)
             except OSError:
-                pass  # it doesn't exist, isn't ours, or no process can be started now: the next recorder tries again
+                pass  # the spool is missing or locked, or no process can be started: the next recorder tries again
 
 
-def _files(options: dict[str, str]) -> dict[str, str]:
+def _resolve_tls_files(options: dict[str, str]) -> dict[str, str]:
     """Return the files for TLS that the options name, or else the environment. Paths become absolute, because the
     deliverer has another working directory."""
 
-    def named(name: str) -> str:
+    def look_up(name: str) -> str:
         return options.get(name) or os.environ.get(FILES[f"--{name}"], "")
 
-    certificate = named("cert-file")
-    key = options.get("key-file", "") if "cert-file" in options else named("key-file")
-    files = {"ca-file": named("ca-file"), "cert-file": certificate, "key-file": key if certificate else ""}
+    certificate = look_up("cert-file")
+    # A certificate from an option must not be paired with a key from the environment.
+    key = options.get("key-file", "") if "cert-file" in options else look_up("key-file")
+    files = {"ca-file": look_up("ca-file"), "cert-file": certificate, "key-file": key if certificate else ""}
     return {name: os.path.abspath(path) if path else "" for name, path in files.items()}
 
 
 def _is_private(spool: str) -> bool:
     """Whether the directory is this user's and closed to others. In /var/tmp, anybody can create one with its name.
     Raises OSError."""
-    about = os.lstat(spool)
-    return about.st_uid == os.geteuid() and about.st_mode & 0o170077 == 0o040000
+    stat = os.lstat(spool)
+    return stat.st_uid == os.geteuid() and stat.st_mode & 0o170077 == 0o040000
 
 
-def _create(id: str, text: bytes) -> tuple[int, str]:
+def _create_run_file(id: str, text: bytes) -> tuple[int, str]:
     """Create the file of a run in the first spool that can hold it. Returns (its descriptor, the spool); (-1, "") if
     there is none."""
     for spool in spools():
@@ -210,15 +213,15 @@ def _start_deliverer(spool: str) -> None:
             (os.POSIX_SPAWN_OPEN, 2, f"{spool}/log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600),
             (os.POSIX_SPAWN_DUP2, lock, LOCK),
         ]
-        # Close what the recorder has inherited, such as the lock of `flock`, or nobody else can get it.
+        # Close inherited descriptors. The deliverer would otherwise keep, for example, the lock of `flock` held.
         closed = [(os.POSIX_SPAWN_CLOSE, other) for other in range(LOCK + 1, min(os.sysconf("SC_OPEN_MAX"), 256))]
-        os.chdir(_ROOT)  # makes Python find the same release
+        os.chdir(_IMPORT_ROOT)  # makes Python find the same release
         spawn_in_session(
             sys.executable,
             [sys.executable, "-m", "dkronpy.cli.record", spool],
             os.environ,
             [*descriptors, *closed],
-            blocked=[signal.SIGTERM],  # which the deliverer handles; systemd may send it at once
+            blocked=[signal.SIGTERM],  # systemd may send it before the deliverer is ready to handle it
         )
     finally:
         os.close(lock)

@@ -1,4 +1,5 @@
-"""A terminal for the command's output. Only imported if the recorder writes to a terminal, too."""
+"""Gives the command of `dkron record` a pseudo-terminal, so that its output can be recorded in an interactive
+session."""
 
 from __future__ import annotations
 
@@ -6,23 +7,26 @@ import fcntl
 import os
 import termios
 
-_SIZE = bytes(8)
-_INPUT, _OUTPUT, _LOCAL, _KEYS = 0, 1, 3, 6
-"""Places in the attributes of a terminal."""
+_WINDOW_SIZE_BUFFER = bytes(8)
+# These are indexes into the list that `termios.tcgetattr` returns.
+_INPUT_FLAGS = 0
+_OUTPUT_FLAGS = 1
+_LOCAL_FLAGS = 3
+_CONTROL_KEYS = 6
 
 
 class Terminal:
-    """A terminal that looks to the command like the recorder's `own`, from which the command still reads.
+    """Imitates the user's real terminal for the command's output. The command still reads from the real terminal.
 
-    What the command writes to `entrance` can be read from `source`."""
+    What the command writes to `write_end` can be read from `read_end`."""
 
-    def __init__(self, own: int) -> None:
+    def __init__(self, real_terminal: int) -> None:
         """Raises OSError."""
-        self._own = own
+        self._real_terminal = real_terminal
         self.source, self.entrance = os.openpty()
         try:
-            modes = termios.tcgetattr(own)
-            modes[_OUTPUT] &= ~termios.OPOST  # the own terminal does that
+            modes = termios.tcgetattr(real_terminal)
+            modes[_OUTPUT_FLAGS] &= ~termios.OPOST  # only the real terminal may convert line endings
             termios.tcsetattr(self.entrance, termios.TCSANOW, modes)
             self._modes = termios.tcgetattr(self.source)
         except termios.error as error:
@@ -30,18 +34,19 @@ class Terminal:
         self.resize()
 
     def resize(self) -> None:
-        """Take over the size of the own terminal."""
-        fcntl.ioctl(self.source, termios.TIOCSWINSZ, fcntl.ioctl(self._own, termios.TIOCGWINSZ, _SIZE))
+        """Copy the window size from the real terminal."""
+        size = fcntl.ioctl(self._real_terminal, termios.TIOCGWINSZ, _WINDOW_SIZE_BUFFER)
+        fcntl.ioctl(self.source, termios.TIOCSWINSZ, size)
 
     def share_modes(self) -> None:
-        """Let the own terminal follow if the command has changed how keys are read, as editors do."""
+        """If the command has changed how keys are read, as editors do, apply the change to the real terminal."""
         try:
             modes = termios.tcgetattr(self.source)
             if modes != self._modes:
-                own = termios.tcgetattr(self._own)
-                for place in (_INPUT, _LOCAL, _KEYS):
-                    own[place] = modes[place]
-                termios.tcsetattr(self._own, termios.TCSADRAIN, own)
+                real_modes = termios.tcgetattr(self._real_terminal)
+                for index in (_INPUT_FLAGS, _LOCAL_FLAGS, _CONTROL_KEYS):
+                    real_modes[index] = modes[index]
+                termios.tcsetattr(self._real_terminal, termios.TCSADRAIN, real_modes)
                 self._modes = modes
         except termios.error:
             pass  # the terminal has been closed

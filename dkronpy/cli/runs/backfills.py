@@ -1,24 +1,20 @@
-"""`dkron job backfill`, `dkron backfill …`: run past fires, show the progress, and cancel."""
+"""Implements `dkron job backfill` and `dkron backfill`. A backfill runs a job for past fires (scheduled times)."""
 
 from __future__ import annotations
 
+from argparse import Namespace
+from datetime import datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.output import Column, Format, Listing, state_style
-from dkronpy.cli.base.parser import add_command, add_group, count, when
+from dkronpy.cli.base.context import Context
+from dkronpy.cli.base.output import Column, Format, Listing, pluralize, state_style
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, count, when
 from dkronpy.cli.base.terminal import show_relative, show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from datetime import datetime
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Backfill, BackfillAnswer
 
-_SHOWN = 20
-"""The most fires that pretty output lists."""
+_MAX_LISTED_FIRES = 20
 
 
 def add_commands_to(group: Subcommands) -> None:
@@ -28,7 +24,6 @@ def add_commands_to(group: Subcommands) -> None:
         "backfill",
         ask,
         "run past fires of a job, by its current schedule",
-        more="",
         examples=[
             "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
             "dkron job backfill report --from 7d --policy failed --parallel 4",
@@ -61,46 +56,46 @@ def add_commands(commands: Subcommands) -> None:
     cancel.add_argument("name", metavar="JOB")
 
 
-def ask(context: Context, arguments: Namespace) -> Exit:
-    wanted = {
+def ask(context: Context, arguments: Namespace) -> None:
+    request = {
         "from": arguments.start,
         "policy": arguments.policy,
         "parallel": arguments.parallel,
         **({"to": arguments.end} if arguments.end else {}),
         **({"dry_run": True} if arguments.dry_run else {}),
     }
-    answer = context.client.ask_backfill(arguments.name, wanted)
+    response = context.client.ask_backfill(arguments.name, request)
     if context.output.form is Format.TABULAR:
-        context.output.rows(({"fire": fire} for fire in answer["fires"]), Listing((), ("fire",)), "")
+        context.output.rows(({"fire": fire} for fire in response["fires"]), Listing((), ("fire",)), "")
     else:
-        context.output.done(answer, _summary(arguments.name, answer, dry=arguments.dry_run))
-    return Exit.OK
+        context.output.done(response, _summarize(arguments.name, response, dry=arguments.dry_run))
 
 
-def _summary(name: str, found: BackfillAnswer, *, dry: bool) -> str:
-    fires = found["fires"]
-    left_out = [f"{number} left out: {reason.replace('_', ' ')}" for reason, number in found["left_out"].items()]
+def _summarize(name: str, backfill: BackfillAnswer, *, dry: bool) -> str:
+    fires = backfill["fires"]
+    left_out = [f"{number} left out: {reason.replace('_', ' ')}" for reason, number in backfill["left_out"].items()]
     if not fires:
         return "\n".join([f"No fires of {name} to run.", *left_out])
-    head = f"{len(fires)} {'fire' if len(fires) == 1 else 'fires'} of {name} {'would' if dry else 'will'} run"
+    head = f"{pluralize(len(fires), 'fire')} of {name} {'would' if dry else 'will'} run"
     if not dry:
         return "\n".join([f"{head}, from {show_time(fires[0])} to {show_time(fires[-1])}.", *left_out])
-    more = [f"  and {len(fires) - _SHOWN} more, to {show_time(fires[-1])}"] if len(fires) > _SHOWN else []
-    return "\n".join([f"{head}:", *(f"  {show_time(fire)}" for fire in fires[:_SHOWN]), *more, *left_out])
+    omitted = len(fires) - _MAX_LISTED_FIRES
+    more = [f"  and {omitted} more, to {show_time(fires[-1])}"] if omitted > 0 else []
+    return "\n".join([f"{head}:", *(f"  {show_time(fire)}" for fire in fires[:_MAX_LISTED_FIRES]), *more, *left_out])
 
 
 def backfill_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", lambda found: found["job_name"], whole=True),
-            Column("STATE", lambda found: found["state"], style=state_style),
-            Column("STARTED", lambda found: f"{found['started']} of {found['total']}"),
-            Column("IN FLIGHT", lambda found: str(found["in_flight"] or ""), rank=1, right=True),
-            Column("FROM", lambda found: show_time(found["from"]), rank=2),
-            Column("TO", lambda found: show_time(found["to"]), rank=2),
-            Column("POLICY", lambda found: found["policy"], rank=3),
-            Column("ASKED", lambda found: show_relative(found["asked_at"], now), rank=4),
-            Column("BY", lambda found: found["asked_by"], rank=5),
+            Column("JOB", "job_name", whole=True),
+            Column("STATE", "state", style=state_style),
+            Column("STARTED", lambda backfill: f"{backfill['started']} of {backfill['total']}"),
+            Column("IN FLIGHT", lambda backfill: str(backfill["in_flight"] or ""), rank=1, right=True),
+            Column("FROM", lambda backfill: show_time(backfill["from"]), rank=2),
+            Column("TO", lambda backfill: show_time(backfill["to"]), rank=2),
+            Column("POLICY", "policy", rank=3),
+            Column("ASKED", lambda backfill: show_relative(backfill["asked_at"], now), rank=4),
+            Column("BY", "asked_by", rank=5),
         ),
         (
             *("job_name", "state", "total", "started", "in_flight"),
@@ -109,16 +104,12 @@ def backfill_listing(now: datetime) -> Listing:
     )
 
 
-def list_backfills(context: Context, _arguments: Namespace) -> Exit:
+def list_backfills(context: Context, _arguments: Namespace) -> None:
     context.output.rows(context.client.backfills(), backfill_listing(context.now), "No backfills.")
-    return Exit.OK
 
 
-def cancel_backfill(context: Context, arguments: Namespace) -> Exit:
+def cancel_backfill(context: Context, arguments: Namespace) -> None:
     backfill: Backfill = context.client.cancel_backfill(arguments.name)
-    left = backfill["total"] - backfill["started"]
-    context.output.done(
-        backfill,
-        f"Cancelled: {left} fires of {arguments.name} will not run; {backfill['in_flight']} runs are still in flight.",
-    )
-    return Exit.OK
+    remaining = backfill["total"] - backfill["started"]
+    in_flight = f"{backfill['in_flight']} runs are still in flight"
+    context.output.done(backfill, f"Cancelled: {remaining} fires of {arguments.name} will not run; {in_flight}.")

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
+from datetime import datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandError, Exit
+from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, add_group, add_pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs
 from dkronpy.cli.base.terminal import show_relative, show_time
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from datetime import datetime
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Link
 
 
@@ -56,18 +53,18 @@ def add_commands(commands: Subcommands) -> None:
     take.add_argument("--owner", metavar="NAME", help="all links of this token or person, or those of JOB")
 
 
-def _listing(now: datetime) -> Listing:
+def _build_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", lambda link: link["job_name"], whole=True),
-            Column("ID", lambda link: link["id"], whole=True),
+            Column("JOB", "job_name", whole=True),
+            Column("ID", "id", whole=True),
             Column("EXPIRES", lambda link: show_relative(link["expires_at"], now)),
             Column("ONCE", lambda link: "yes" if link["once"] else "no", rank=3),
             Column("USES", lambda link: str(link["uses"]), rank=2, right=True),
             Column("OWNER", lambda link: link.get("owner") or "", rank=1),
-            Column("BY", lambda link: link["created_by"], rank=4),
+            Column("BY", "created_by", rank=4),
             Column("FAULT", lambda link: link["fault"] or "", rank=1, least=20),
-            Column("DESCRIPTION", lambda link: link["description"], rank=5),
+            Column("DESCRIPTION", "description", rank=5),
         ),
         (
             *("job_name", "id", "expires_at", "once", "uses", "used_at", "created_at", "created_by", "fault"),
@@ -76,8 +73,8 @@ def _listing(now: datetime) -> Listing:
     )
 
 
-def create_link(context: Context, arguments: Namespace) -> Exit:
-    given = {
+def create_link(context: Context, arguments: Namespace) -> None:
+    fields = {
         "valid_for": arguments.valid_for,
         "once": arguments.once,
         "parameters": dict(arguments.param),
@@ -85,43 +82,39 @@ def create_link(context: Context, arguments: Namespace) -> Exit:
         "type": arguments.type,
         "description": arguments.description,
     }
-    made = context.client.create_link(arguments.job, {name: value for name, value in given.items() if value})
-    url = context.client.url + made.get("path", "")
-    context.note(f"dkron: link {made['id']} works until {show_time(made['expires_at'])} and is not shown again")
-    context.output.done({**made, "url": url}, url)
-    return Exit.OK
+    created = context.client.create_link(arguments.job, {name: value for name, value in fields.items() if value})
+    url = context.client.url + created.get("path", "")
+    context.note(f"dkron: link {created['id']} works until {show_time(created['expires_at'])} and is not shown again")
+    context.output.done({**created, "url": url}, url)
 
 
-def list_links(context: Context, arguments: Namespace) -> Exit:
-    context.output.rows(context.client.links(arguments.job), _listing(context.now), "No links.")
-    return Exit.OK
+def list_links(context: Context, arguments: Namespace) -> None:
+    context.output.rows(context.client.links(arguments.job), _build_listing(context.now), "No links.")
 
 
-def revoke_link(context: Context, arguments: Namespace) -> Exit:
+def revoke_link(context: Context, arguments: Namespace) -> None:
     revoked = context.client.revoke_link(arguments.job, arguments.link)
     context.output.done(revoked, f"Revoked link {arguments.link} of job {arguments.job}.")
-    return Exit.OK
 
 
-def take_links(context: Context, arguments: Namespace) -> Exit:
+def take_links(context: Context, arguments: Namespace) -> None:
     if (arguments.link is None) == (arguments.owner is None):
         raise CommandError("write either JOB and ID, or --owner NAME", Exit.USAGE)
     if arguments.owner is None:
         chosen = [(arguments.job, arguments.link)]
     else:
         links = context.client.links(arguments.job or "")
-        chosen = [(link["job_name"], link["id"]) for link in links if _is_under(arguments.owner, link)]
+        chosen = [(link["job_name"], link["id"]) for link in links if _is_owned_by(arguments.owner, link)]
         if not chosen:
             raise CommandError(f"{arguments.owner} has no links: dkron link list shows the owners", Exit.NOT_FOUND)
-    taken = [context.client.take_link(job, id) for job, id in chosen]
-    context.output.done(taken, "\n".join(map(_taken, taken)))
-    return Exit.OK
+    transferred = [context.client.take_link(job, id) for job, id in chosen]
+    context.output.done(transferred, "\n".join(map(_describe_transfer, transferred)))
 
 
-def _is_under(name: str, link: Link) -> bool:
+def _is_owned_by(name: str, link: Link) -> bool:
     return (link.get("owner") or link["created_by"]) == name
 
 
-def _taken(link: Link) -> str:
+def _describe_transfer(link: Link) -> str:
     fault = f", but {link['fault']}" if link["fault"] else ""
     return f"Took over link {link['id']} of job {link['job_name']}{fault}."

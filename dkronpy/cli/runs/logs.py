@@ -1,35 +1,30 @@
-"""Printing the output of runs."""
+"""Implements `dkron job logs`, and prints or follows the output of runs for other commands.
+
+A run, which is identified by its `group` number, has one execution for each node and attempt."""
 
 from __future__ import annotations
 
 import time
 import zlib
-from argparse import ArgumentTypeError
+from argparse import ArgumentTypeError, Namespace
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import add_command
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-    from collections.abc import Callable, Iterable, Iterator
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Client, Execution, RunResult
 
-# ---- Print the output of executions and runs, also as it is written, across restarts of the server.
 
 _T = TypeVar("_T")
 OPEN: Final = ("queued", "dispatched", "running")
 """The states of executions that have not ended."""
-_INTERVAL: Final = 0.5
-"""The most seconds between two requests for the lines of several executions."""
-_SLOWEST: Final = 2.0
-"""The most seconds between two requests for something else."""
-_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_red", "bright_green", "bright_blue")
+_OUTPUT_POLL_SECONDS: Final = 0.5
+_MAX_POLL_SECONDS: Final = 2.0
+_PREFIX_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_red", "bright_green", "bright_blue")
 
 
 def follow(context: Context, job: str, execution: str) -> None:
@@ -48,10 +43,10 @@ def follow(context: Context, job: str, execution: str) -> None:
             time.sleep(waiting.failed(error))
 
 
-def note_gap(context: Context, asked: int, got: int) -> None:
+def note_gap(context: Context, requested_offset: int, received_offset: int) -> None:
     """Report output that is no longer kept."""
-    if got > asked:
-        context.note(f"dkron: bytes {asked} to {got} of the output are no longer kept")
+    if received_offset > requested_offset:
+        context.note(f"dkron: bytes {requested_offset} to {received_offset} of the output are no longer kept")
 
 
 def print_output(context: Context, job: str, execution: str) -> None:
@@ -66,28 +61,24 @@ def print_output(context: Context, job: str, execution: str) -> None:
 def newest(client: Client, job: str) -> Execution | None:
     """Return the newest execution of a job that has started; None if there is none."""
     executions = client.executions(job, {"output_size_limit": "0"}, limit=100)
+    # Attempt 0 is a record of a run that never started, such as a skipped one.
     return next((execution for execution in executions if execution["attempt"]), None)
 
 
-def await_first(context: Context, job: str) -> Execution:
-    """Return the newest execution of a job. Waits for its first one."""
-    return next(execution for execution in looks(lambda: newest(context.client, job)) if execution)
-
-
 def note_execution(context: Context, execution: Execution) -> None:
-    """Say whose output follows."""
+    """Print which execution the following output belongs to."""
     context.note(f"dkron: {execution['job_name']} {execution['id']} on {execution['node_name']}")
 
 
 def print_run(context: Context, job: str, group: int) -> None:
     """Print what a run has written so far, on all its nodes and in all its attempts."""
-    executions = _sorted_run(context.client, job, group)["executions"]
-    if _on_several_nodes(executions):
-        lines = _Lines(context)
-        lines.show(_started(executions))
-        lines.show([])
+    executions = _fetch_sorted_run(context.client, job, group)["executions"]
+    if _has_several_nodes(executions):
+        printer = _InterleavedPrinter(context)
+        printer.show(_filter_started(executions))
+        printer.show([])  # prints last lines that lack a line break
         return
-    for execution in _started(executions):
+    for execution in _filter_started(executions):
         note_execution(context, execution)
         print_output(context, job, execution["id"])
 
@@ -95,16 +86,16 @@ def print_run(context: Context, job: str, group: int) -> None:
 def follow_run(context: Context, job: str, group: int) -> Iterator[RunResult]:
     """Print the output of a run as it is written, on all its nodes and in all its attempts, until all have ended.
 
-    Yields the run, the first attempts first, each time it has asked for it."""
+    Yields the state of the run after each poll, with its executions sorted by attempt."""
     shown = set[str]()
     while True:
         new: list[Execution] = []
-        for run in looks(lambda: _sorted_run(context.client, job, group)):
+        for run in looks(lambda: _fetch_sorted_run(context.client, job, group)):
             yield run
-            if _on_several_nodes(run["executions"]):
+            if _has_several_nodes(run["executions"]):
                 yield from _follow_lines(context, job, group)
                 return
-            new = [execution for execution in _started(run["executions"]) if execution["id"] not in shown]
+            new = [execution for execution in _filter_started(run["executions"]) if execution["id"] not in shown]
             if new or run["state"] == "ended":
                 break
         if not new:
@@ -119,14 +110,14 @@ def follow_run(context: Context, job: str, group: int) -> Iterator[RunResult]:
 
 
 def _follow_lines(context: Context, job: str, group: int) -> Iterator[RunResult]:
-    lines = _Lines(context)
+    printer = _InterleavedPrinter(context)
 
-    def look() -> RunResult:
-        run = _sorted_run(context.client, job, group)
-        lines.show(_started(run["executions"]))
+    def fetch() -> RunResult:
+        run = _fetch_sorted_run(context.client, job, group)
+        printer.show(_filter_started(run["executions"]))
         return run
 
-    for run in looks(look, _INTERVAL):
+    for run in looks(fetch, _OUTPUT_POLL_SECONDS):
         yield run
         if run["state"] == "ended":
             return
@@ -134,48 +125,48 @@ def _follow_lines(context: Context, job: str, group: int) -> Iterator[RunResult]
 
 def follow_all(context: Context) -> None:
     """Print the output of all running executions, with job and node before each line, until interrupted."""
-    lines = _Lines(context)
-    for _ in looks(lambda: lines.show(context.client.busy()), _INTERVAL):
+    printer = _InterleavedPrinter(context)
+    for _ in looks(lambda: printer.show(context.client.busy()), _OUTPUT_POLL_SECONDS):
         pass
 
 
-def looks(look: Callable[[], _T], longest: float = _SLOWEST) -> Iterator[_T]:
-    """Yield what `look` returns, again and again: at first often, later every `longest` seconds. Waits for a server
-    that restarts."""
+def looks(fetch: Callable[[], _T], max_seconds: float = _MAX_POLL_SECONDS) -> Iterator[_T]:
+    """Call `fetch` endlessly at intervals that grow to `max_seconds`, and yield its results. Survives server
+    restarts."""
     waiting = Waiting()
     while True:
         try:
-            seen = look()
+            result = fetch()
         except (Unreachable, Unavailable) as error:
             time.sleep(waiting.failed(error))
             continue
-        pause = min(waiting.answered(), longest)
-        yield seen
+        pause = min(waiting.answered(), max_seconds)
+        yield result
         time.sleep(pause)
 
 
-def _sorted_run(client: Client, job: str, group: int) -> RunResult:
-    """Return a run with its first attempts first."""
+def _fetch_sorted_run(client: Client, job: str, group: int) -> RunResult:
+    """Fetch a run, and sort its executions by attempt and node."""
     run = client.run_result(job, group, output=False)
     run["executions"].sort(key=lambda execution: (execution["attempt"], execution["node_name"]))
     return run
 
 
-def _started(run: Iterable[Execution]) -> list[Execution]:
+def _filter_started(run: Iterable[Execution]) -> list[Execution]:
     return [execution for execution in run if execution["attempt"] and execution["state"] != "queued"]
 
 
 def _may_change_node(execution: Execution) -> bool:
-    """Whether its node may still decline it. The run then goes on elsewhere, under another id."""
+    """Return whether the node may still decline the execution. It is then reassigned, and gets another id."""
     return execution["state"] == "dispatched"
 
 
-def _on_several_nodes(run: Iterable[Execution]) -> bool:
+def _has_several_nodes(run: Iterable[Execution]) -> bool:
     return sum(execution["attempt"] == 1 for execution in run) > 1
 
 
-class _Watched:
-    """An execution whose lines are shown: the position in its output, and the start of an unfinished line."""
+class _OutputPosition:
+    """How much of an execution's output has been read. `rest` is the start of a line that has not ended yet."""
 
     def __init__(self, execution: Execution) -> None:
         self.execution = execution
@@ -183,31 +174,30 @@ class _Watched:
         self.rest = b""
 
 
-class _Lines:
+class _InterleavedPrinter:
     """Prints the lines of several executions as they are written, with job and node before each."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._watched: dict[tuple[str, str], _Watched] = {}
+        self._positions: dict[tuple[str, str], _OutputPosition] = {}
         self._ended: set[tuple[str, str]] = set()
 
     def show(self, executions: Iterable[Execution]) -> None:
-        """Print what these executions have written since the last call. Those that are no longer among them have
-        ended."""
-        found = {(execution["job_name"], execution["id"]): execution for execution in executions}
-        for key, execution in found.items():
+        """Print the output that is new since the last call. An execution that is no longer passed counts as ended."""
+        current = {(execution["job_name"], execution["id"]): execution for execution in executions}
+        for key, execution in current.items():
             if key not in self._ended:
-                self._watched.setdefault(key, _Watched(execution))
-        self._ended &= found.keys()
-        for key, watch in list(self._watched.items()):
+                self._positions.setdefault(key, _OutputPosition(execution))
+        self._ended &= current.keys()
+        for key, watch in list(self._positions.items()):
             self._read(watch)
-            if key not in found or found[key]["state"] not in OPEN:
-                self._write(watch, watch.rest and b"\n")
-                del self._watched[key]
+            if key not in current or current[key]["state"] not in OPEN:
+                self._write(watch, b"\n" if watch.rest else b"")
+                del self._positions[key]
                 self._ended.add(key)
         self._context.output.flush()
 
-    def _read(self, watch: _Watched) -> None:
+    def _read(self, watch: _OutputPosition) -> None:
         """Print what has been written since the last request."""
         try:
             for chunk in self._context.client.output(watch.execution["job_name"], watch.execution["id"], watch.offset):
@@ -218,10 +208,10 @@ class _Lines:
             if watch.offset or not _may_change_node(watch.execution):
                 self._context.note(f"dkron: {watch.execution['job_name']} {watch.execution['id']} was deleted")
 
-    def _write(self, watch: _Watched, data: bytes) -> None:
+    def _write(self, watch: _OutputPosition, data: bytes) -> None:
         *lines, watch.rest = (watch.rest + data).split(b"\n")
         source = f"{watch.execution['job_name']} {watch.execution['node_name']}"
-        colour = _COLOURS[zlib.crc32(source.encode()) % len(_COLOURS)]
+        colour = _PREFIX_COLOURS[zlib.crc32(source.encode()) % len(_PREFIX_COLOURS)]
         for line in lines:
             prefix = self._context.output.styled(f"{source} | ", colour)
             self._context.output.line(prefix + line.decode(errors="replace"))
@@ -251,38 +241,37 @@ def add_commands_to(group: Subcommands) -> None:
         "--run",
         dest="group",
         metavar="RUN",
-        type=_run,
+        type=_parse_run_id,
         help="the GROUP of a run, or the ID of one execution, as `dkron execution list` shows them",
     )
 
 
-def _run(text: str) -> str:
+def _parse_run_id(text: str) -> str:
     """Check a group or an execution's id."""
     if not text.partition("-")[0].isdecimal():
         raise ArgumentTypeError(f"{text!r} is neither a run's group nor an execution's id: see dkron execution list")
     return text
 
 
-def show_logs(context: Context, arguments: Namespace) -> Exit:
+def show_logs(context: Context, arguments: Namespace) -> None:
     job, run = arguments.name, arguments.group
     if run and "-" in run:
         (follow if arguments.follow else print_output)(context, job, run)
-        return Exit.OK
-    group = int(run) if run else _newest(context, job, wait=arguments.follow)
+        return
+    group = int(run) if run else _fetch_newest_group(context, job, wait=arguments.follow)
     if arguments.follow:
         for _ in follow_run(context, job, group):
             pass
     else:
         print_run(context, job, group)
-    return Exit.OK
 
 
-def _newest(context: Context, job: str, *, wait: bool) -> int:
-    """Return the group of the job's newest run. Can wait for its first one."""
+def _fetch_newest_group(context: Context, job: str, *, wait: bool) -> int:
+    """Return the group of the job's newest run. With `wait`, wait for a first run instead of failing."""
     execution = newest(context.client, job)
     if not execution and wait:
         context.note(f"dkron: {job} has not run yet; waiting for its first run")
-        execution = await_first(context, job)
+        execution = next(filter(None, looks(lambda: newest(context.client, job))))
     if not execution:
         raise CommandError(f"{job} has not run yet", Exit.NOT_FOUND, (f"Run it now: dkron job run {job} --follow",))
     return execution["group"]

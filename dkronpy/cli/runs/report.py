@@ -1,32 +1,28 @@
-"""`dkron report DIR`: write a static HTML report of all jobs and their runs, like dsari-render."""
+"""Implements `dkron report`, which writes a static HTML site about all jobs and their runs."""
 
 from __future__ import annotations
 
 import gzip
 import os
 import re
+from argparse import Namespace
 from collections import defaultdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandError, Exit
-from dkronpy.cli.base.parser import add_command, count, when
+from dkronpy.cli.base.context import CommandError, Context, Exit
+from dkronpy.cli.base.parser import Subcommands, add_command, count, when
 from dkronpy.cli.base.terminal import Progress
 from dkronpy.client import Job, NotFound, Refused
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.cli.runs.report_html import Frame
     from dkronpy.client import Client, Execution
 
-_HIDDEN: Final = "render_reports"
+_VISIBILITY_METADATA_KEY: Final = "render_reports"
 """Jobs with this metadata set to `false` are left out."""
 
-_PAGE: Final = re.compile(r"(index|\d+-\d+(-.*)?)\.html(\.gz)?")
-"""The names of a job's pages."""
+_PAGE_NAME_PATTERN: Final = re.compile(r"(index|\d+-\d+(-.*)?)\.html(\.gz)?")
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -62,55 +58,54 @@ def add_commands(commands: Subcommands) -> None:
     report.add_argument("--gzip", action="store_true", help="write .html.gz files, for servers that serve them")
 
 
-def write_report(context: Context, arguments: Namespace) -> Exit:
+def write_report(context: Context, arguments: Namespace) -> None:
     from dkronpy.cli.runs import report_html
     from dkronpy.cli.runs.report_html import Frame
 
     client = context.client
-    frame = Frame(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
+    site = Frame(context.now.isoformat(), context.url, ".html.gz" if arguments.gzip else ".html")
     jobs, hidden = list[Job](), list[str]()
     for job in client.jobs():
-        if (job["metadata"] or {}).get(_HIDDEN) == "false":
+        if (job["metadata"] or {}).get(_VISIBILITY_METADATA_KEY) == "false":
             hidden.append(job["name"])
         else:
             jobs.append(job)
-    days = [] if hidden else client.stats()  # they count the runs of all jobs
+    days = [] if hidden else client.stats()  # the daily totals would include the hidden jobs
     query = {"output_size_limit": "0", **({"since": arguments.since} if arguments.since else {})}
     runs: dict[str, list[Execution]] = defaultdict(list)
     written = 0
     try:
         removed = [name for name in hidden if _remove_pages(arguments.directory / name)]
-        if removed:  # both indexes list these jobs, and only one is written now
+        if removed:  # index.html and index.html.gz may both list these jobs, but only one is rewritten
             _remove_pages(arguments.directory)
         with Progress("reading the runs of job") as progress:
             for number, job in enumerate(jobs, 1):
-                runs[job["name"]] = _runs(client, job["name"], query, arguments.runs)
+                runs[job["name"]] = _fetch_runs(client, job["name"], query, arguments.runs)
                 progress.update(number, len(jobs))
-        every = sorted((run for of_job in runs.values() for run in of_job), key=lambda run: -run["group"])
-        _write(arguments.directory / f"index{frame.ending}", report_html.index_page(frame, jobs, every, days))
+        all_runs = sorted((run for job_runs in runs.values() for run in job_runs), key=lambda run: -run["group"])
+        _write_page(arguments.directory / f"index{site.ending}", report_html.index_page(site, jobs, all_runs, days))
         with Progress("writing the pages of job") as progress:
             for number, job in enumerate(jobs, 1):
-                of_job = runs[job["name"]]
-                _write(
-                    arguments.directory / job["name"] / f"index{frame.ending}",
-                    report_html.job_page(frame, job, of_job),
+                job_runs = runs[job["name"]]
+                _write_page(
+                    arguments.directory / job["name"] / f"index{site.ending}",
+                    report_html.job_page(site, job, job_runs),
                 )
-                written += sum(_run_page(client, frame, run, arguments) for run in of_job)
+                written += sum(_write_run_page(client, site, run, arguments) for run in job_runs)
                 progress.update(number, len(jobs))
     except OSError as error:
         raise CommandError(f"cannot write {error.filename}: {error.strerror}", Exit.USAGE) from error
-    index = arguments.directory / f"index{frame.ending}"
-    gone = f"\nRemoved the pages of jobs that are hidden now: {', '.join(removed)}." if removed else ""
+    index = arguments.directory / f"index{site.ending}"
+    removal_note = f"\nRemoved the pages of jobs that are hidden now: {', '.join(removed)}." if removed else ""
     context.output.done(
         {"index": str(index), "jobs": len(jobs), "runs_written": written, "removed": removed},
-        f"Wrote {index}: {len(jobs)} jobs, {written} pages of runs.{gone}",
+        f"Wrote {index}: {len(jobs)} jobs, {written} pages of runs.{removal_note}",
     )
-    return Exit.OK
 
 
 def _remove_pages(directory: Path) -> bool:
     """Remove the pages of a job that earlier reports wrote. Returns whether there were any."""
-    pages = [path for path in directory.glob("*") if _PAGE.fullmatch(path.name)]
+    pages = [path for path in directory.glob("*") if _PAGE_NAME_PATTERN.fullmatch(path.name)]
     for path in pages:
         path.unlink()
     if pages and not any(directory.iterdir()):
@@ -118,7 +113,7 @@ def _remove_pages(directory: Path) -> bool:
     return bool(pages)
 
 
-def _runs(client: Client, job: str, query: dict[str, str], limit: int) -> list[Execution]:
+def _fetch_runs(client: Client, job: str, query: dict[str, str], limit: int) -> list[Execution]:
     """Return the newest runs of a job; none if it has been deleted in the meantime."""
     try:
         return list(client.executions(job, query, limit=limit, page=1000))
@@ -126,51 +121,54 @@ def _runs(client: Client, job: str, query: dict[str, str], limit: int) -> list[E
         return []
 
 
-def _run_page(client: Client, frame: Frame, run: Execution, arguments: Namespace) -> bool:
+def _write_run_page(client: Client, site: Frame, run: Execution, arguments: Namespace) -> bool:
     """Write the page of a run that has ended, unless it exists. Returns whether it was written."""
     from dkronpy.cli.runs import report_html
     from dkronpy.cli.runs.stats import ENDED
 
-    path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{frame.ending}"
+    path: Path = arguments.directory / run["job_name"] / f"{report_html.file_name(run['id'])}{site.ending}"
     if run["state"] not in ENDED or (path.exists() and not arguments.regenerate):
         return False
     try:
-        output, cut = (
-            _output(client, run, arguments.output_start, arguments.output) if run["output_size"] else (b"", "")
+        output, omission_note = (
+            _fetch_output_excerpt(client, run, arguments.output_start, arguments.output)
+            if run["output_size"]
+            else (b"", "")
         )
     except NotFound:
         return False
     except Refused as error:
         if error.status != 403:
             raise
-        output, cut = b"", "The output is omitted: the roles of this report's author don't show it."
-    _write(path, report_html.run_page(frame, run, output.decode("utf-8", "replace"), cut))
+        output, omission_note = b"", "The output is omitted: the roles of this report's author don't show it."
+    _write_page(path, report_html.run_page(site, run, output.decode("utf-8", "replace"), omission_note))
     return True
 
 
-def _output(client: Client, run: Execution, first: int, last: int) -> tuple[bytes, str]:
+def _fetch_output_excerpt(client: Client, run: Execution, head_bytes: int, tail_bytes: int) -> tuple[bytes, str]:
     """Return the first and the last bytes of a run's output, and a text that says what is omitted. Raises NotFound."""
     size = run["output_size"]
-    skipped = max(size - last, 0)
+    skipped = max(size - tail_bytes, 0)
     chunks = list(client.output(run["job_name"], run["id"], skipped))
-    begin, end = chunks[0].offset if chunks else skipped, b"".join(chunk.data for chunk in chunks)
-    start = b""
-    for chunk in client.output(run["job_name"], run["id"]) if first and begin else ():
-        if chunk.offset != len(start):
+    tail_offset, tail = chunks[0].offset if chunks else skipped, b"".join(chunk.data for chunk in chunks)
+    head = b""
+    # The head is only needed if the user asked for it, and the tail doesn't cover the whole output.
+    for chunk in client.output(run["job_name"], run["id"]) if head_bytes and tail_offset else ():
+        if chunk.offset != len(head):
             break  # the start is no longer kept
-        start += chunk.data
-        if len(start) >= first:
+        head += chunk.data
+        if len(head) >= head_bytes:
             break
-    start = start[: min(first, begin)]
-    omitted = begin - len(start)
+    head = head[: min(head_bytes, tail_offset)]
+    omitted = tail_offset - len(head)
     if not omitted:
-        return start + end, ""
-    if not start:
-        return end, f"The first {begin} of {size} bytes are omitted."
-    return start + b"\n\n[...]\n\n" + end, f"{omitted} of {size} bytes are omitted after the first {len(start)}."
+        return head + tail, ""
+    if not head:
+        return tail, f"The first {tail_offset} of {size} bytes are omitted."
+    return head + b"\n\n[...]\n\n" + tail, f"{omitted} of {size} bytes are omitted after the first {len(head)}."
 
 
-def _write(path: Path, page: str) -> None:
+def _write_page(path: Path, page: str) -> None:
     """Write a page atomically, so that readers never see half of it."""
     path.parent.mkdir(parents=True, exist_ok=True)
     data: bytes = page.encode("utf-8", "replace")

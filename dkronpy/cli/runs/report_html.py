@@ -15,7 +15,7 @@ from dkronpy.cli.runs.stats import ENDED, duration, stats_of
 from dkronpy.client import Day, Execution, Job
 from dkronpy.core.values.units import show_span
 
-_STYLE: Final = """
+_STYLESHEET: Final = """
 :root {
   --text: #1b1f24; --dim: #6a737d; --line: #e1e4e8; --back: #fff; --good: #1a7f37; --bad: #cf222e; --odd: #9a6700 }
 @media (prefers-color-scheme: dark) { :root {
@@ -34,7 +34,8 @@ footer, .dim { color: var(--dim) } svg { max-width: 100% } svg .g { fill: var(--
 svg text { fill: var(--dim); font: 11px system-ui, sans-serif }
 """
 FAILED: Final = ("failed", "timed_out", "killed", "lost")
-_BAD_SHOWN, _RUNS_SHOWN = 10, 25
+_MAX_RECENT_FAILURES = 10
+_MAX_RECENT_RUNS = 25
 
 
 class Frame(NamedTuple):
@@ -45,10 +46,11 @@ class Frame(NamedTuple):
     ending: str = ".html"
 
     def page(self, title: str, body: str, root: str) -> str:
+        """Wrap `body` in an HTML document. `root` is the relative path from the page to the top of the site."""
         return (
             f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{escape(title)}</title>'
             '<meta name="viewport" content="width=device-width,initial-scale=1">'
-            f"<style>{_STYLE}</style></head><body>"
+            f"<style>{_STYLESHEET}</style></head><body>"
             f'<p class="dim"><a href="{root}index{self.ending}">All jobs</a></p><h1>{escape(title)}</h1>{body}'
             f"<footer><p>{escape(self.server)}, {escape(show_time(self.made))}</p></footer></body></html>\n"
         )
@@ -67,37 +69,39 @@ def file_name(execution: str) -> str:
     return execution.replace("/", "_")
 
 
-def index_page(frame: Frame, jobs: Sequence[Job], runs: Sequence[Execution], days: Sequence[Day]) -> str:
+def index_page(site: Frame, jobs: Sequence[Job], runs: Sequence[Execution], days: Sequence[Day]) -> str:
     """Return the page of all jobs. `runs` are newest first."""
-    bad = [run for run in runs if run["state"] in FAILED][:_BAD_SHOWN]
-    ran = [run for run in runs if run["state"] in ENDED][:_RUNS_SHOWN]
-    stats = {figures.name: figures for figures in stats_of(runs)}
+    bad = [run for run in runs if run["state"] in FAILED][:_MAX_RECENT_FAILURES]
+    ran = [run for run in runs if run["state"] in ENDED][:_MAX_RECENT_RUNS]
+    stats = {summary.name: summary for summary in stats_of(runs)}
     rows: list[Sequence[str]] = []
     for job in jobs:
-        figures = stats.get(job["name"])
+        summary = stats.get(job["name"])
+        last_run = max(filter(None, (job["last_success"], job["last_error"])), key=datetime.fromisoformat, default=None)
         rows.append(
             (
-                frame.job_link(job["name"], ""),
+                site.job_link(job["name"], ""),
                 escape(job["schedule"]),
-                _state((not job.get("shadow") and job.get("check")) or idle_state(job)),
-                show_time(max(filter(None, (job["last_success"], job["last_error"])), key=_at, default=None)),
+                # A job that runs a Nagios plugin shows the plugin's status, which is in `check`.
+                _render_state((not job.get("shadow") and job.get("check")) or idle_state(job)),
+                show_time(last_run),
                 show_time(job["last_success"]),
-                f"{figures.rate * 100:.4g} %" if figures else "",
-                bars(figures.durations[-40:], figures.outcomes[-40:], width=120, height=20) if figures else "",
+                f"{summary.rate * 100:.4g} %" if summary else "",
+                bars(summary.durations[-40:], summary.outcomes[-40:], width=120, height=20) if summary else "",
             )
         )
-    heads = ("Job", "Schedule", "State", "Last run", "Last success", "Success", "Recent durations")
-    return frame.page(
+    headers = ("Job", "Schedule", "State", "Last run", "Last success", "Success", "Recent durations")
+    return site.page(
         "Jobs",
         (f"<h2>Runs per day</h2>{day_chart(days)}" if days else "")
-        + _section("Recent failures", _runs(frame, bad, "", job=True))
-        + _section("Recent runs", _runs(frame, ran, "", job=True))
-        + _section("Jobs", _table(heads, rows)),
+        + _render_section("Recent failures", _render_runs(site, bad, "", job=True))
+        + _render_section("Recent runs", _render_runs(site, ran, "", job=True))
+        + _render_section("Jobs", _render_table(headers, rows)),
         "",
     )
 
 
-def job_page(frame: Frame, job: Job, runs: Sequence[Execution]) -> str:
+def job_page(site: Frame, job: Job, runs: Sequence[Execution]) -> str:
     """Return the page of one job. `runs` are newest first."""
     stats = stats_of(runs)
     facts: dict[str, str] = {
@@ -110,22 +114,24 @@ def job_page(frame: Frame, job: Job, runs: Sequence[Execution]) -> str:
     }
     chart = ""
     if stats:
-        figures, record = stats[0], stats[0].record()
-        facts["Success"] = f"{figures.success} of {figures.success + figures.failed} runs, {figures.rate * 100:.4g} %"
-        named = (("median", "p50"), ("90 %", "p90"), ("longest", "max"))
-        facts["Durations"] = ", ".join(f"{name} {show_span(record[key])}" for name, key in named if figures.durations)
-        chart = bars(figures.durations[-200:], figures.outcomes[-200:], width=900, height=120, scale=True)
-    list_of_facts = _table((), [(escape(name), _text(text)) for name, text in facts.items() if text])
+        summary, record = stats[0], stats[0].record()
+        facts["Success"] = f"{summary.success} of {summary.success + summary.failed} runs, {summary.rate * 100:.4g} %"
+        percentiles = (("median", "p50"), ("90 %", "p90"), ("longest", "max"))
+        if summary.durations:
+            facts["Durations"] = ", ".join(f"{name} {show_span(record[key])}" for name, key in percentiles)
+        chart = bars(summary.durations[-200:], summary.outcomes[-200:], width=900, height=120, scale=True)
+    list_of_facts = _render_table((), [(escape(name), _render_text(text)) for name, text in facts.items() if text])
     title = job["displayname"] or job["name"]
-    body = list_of_facts + (f"<h2>Durations</h2>{chart}" if chart else "") + _section("Runs", _runs(frame, runs, "../"))
-    return frame.page(title, body, "../")
+    body = list_of_facts + _render_section("Durations", chart)
+    body += _render_section("Runs", _render_runs(site, runs, "../"))
+    return site.page(title, body, "../")
 
 
-def run_page(frame: Frame, run: Execution, output: str, cut: str) -> str:
-    """Return the page of one run. `cut` says which part of the output is omitted."""
+def run_page(site: Frame, run: Execution, output: str, omission_note: str) -> str:
+    """Return the page of one run. `omission_note` says which part of the output is omitted."""
     facts = [
-        ("Job", frame.job_link(run["job_name"], "../")),
-        ("State", _state(run["state"]) + (f" ({_state(run['check'])})" if run.get("check") else "")),
+        ("Job", site.job_link(run["job_name"], "../")),
+        ("State", _render_state(run["state"]) + (f" ({_render_state(run['check'])})" if run.get("check") else "")),
         ("Exit code", "" if run["exit_code"] is None else str(run["exit_code"])),
         ("Error", escape(run["error"])),
         ("Node", escape(run["node_name"])),
@@ -133,101 +139,97 @@ def run_page(frame: Frame, run: Execution, output: str, cut: str) -> str:
         ("Due", show_time(run["fire_time"])),
         ("Started", show_time(run["started_at"])),
         ("Finished", show_time(run["finished_at"])),
-        ("Took", _took(run)),
+        ("Took", _format_duration(run)),
     ]
-    shown = f'<p class="dim">{escape(cut)}</p>' if cut else ""
-    table = _table((), [fact for fact in facts if fact[1]])
-    return frame.page(
+    shown = f'<p class="dim">{escape(omission_note)}</p>' if omission_note else ""
+    table = _render_table((), [fact for fact in facts if fact[1]])
+    return site.page(
         f"{run['job_name']} {run['id']}", f"{table}<h2>Output</h2>{shown}<pre>{escape(output)}</pre>", "../"
     )
 
 
 def bars(values: Sequence[float], good: Sequence[bool], *, width: int, height: int, scale: bool = False) -> str:
     """Return a bar chart of durations (seconds), oldest first, coloured by outcome."""
-    most = max(values, default=0.0) or 1.0
+    maximum = max(values, default=0.0) or 1.0
     step = min(width / max(len(values), 1), 24.0)
-    drawn: list[str] = []
+    shapes: list[str] = []
     for index, (value, success) in enumerate(zip(values, good, strict=True)):
-        tall = max(height * value / most, 1.0)
-        drawn.append(
-            f'<rect class="{"g" if success else "b"}" x="{index * step:.1f}" y="{height - tall:.1f}" '
-            f'width="{max(step - min(step / 5, 1), 0.5):.1f}" height="{tall:.1f}">'
+        bar_height = max(height * value / maximum, 1.0)
+        shapes.append(
+            f'<rect class="{"g" if success else "b"}" x="{index * step:.1f}" y="{height - bar_height:.1f}" '
+            f'width="{max(step - min(step / 5, 1), 0.5):.1f}" height="{bar_height:.1f}">'
             f"<title>{show_span(value)}</title></rect>"
         )
-    label = f'<text x="0" y="{height + 13}">up to {show_span(most)}</text>' if scale else ""
-    return _svg(width, height + (16 if scale else 0), "".join(drawn) + label, "Durations of runs")
+    label = f'<text x="0" y="{height + 13}">up to {show_span(maximum)}</text>' if scale else ""
+    return _render_svg(width, height + (16 if scale else 0), "".join(shapes) + label, "Durations of runs")
 
 
 def day_chart(days: Sequence[Day]) -> str:
     """Return a chart of the successes and failures per day."""
     width, height = 900, 120
-    most = max((day["success_count"] + day["failed_count"] for day in days), default=0) or 1
+    maximum = max((day["success_count"] + day["failed_count"] for day in days), default=0) or 1
     step = width / max(len(days), 1)
-    drawn: list[str] = []
+    shapes: list[str] = []
     for index, day in enumerate(days):
-        good, bad = (height * day[key] / most for key in ("success_count", "failed_count"))
-        about = f"{day['date']}: {day['success_count']} succeeded, {day['failed_count']} failed"
-        place = f'x="{index * step:.1f}" width="{max(step - 2, 1):.1f}"'
-        drawn.append(
-            f"<g><title>{escape(about)}</title>"
-            f'<rect class="g" {place} y="{height - good:.1f}" height="{good:.1f}"/>'
-            f'<rect class="b" {place} y="{height - good - bad:.1f}" height="{bad:.1f}"/></g>'
+        good, bad = (height * day[key] / maximum for key in ("success_count", "failed_count"))
+        tooltip = f"{day['date']}: {day['success_count']} succeeded, {day['failed_count']} failed"
+        position = f'x="{index * step:.1f}" width="{max(step - 2, 1):.1f}"'
+        shapes.append(
+            f"<g><title>{escape(tooltip)}</title>"
+            f'<rect class="g" {position} y="{height - good:.1f}" height="{good:.1f}"/>'
+            f'<rect class="b" {position} y="{height - good - bad:.1f}" height="{bad:.1f}"/></g>'
         )
     if days:
-        drawn.append(f'<text x="0" y="{height + 13}">{escape(days[0]["date"])}</text>')
-        drawn.append(f'<text x="{width}" y="{height + 13}" text-anchor="end">{escape(days[-1]["date"])}</text>')
-    return _svg(width, height + 16, "".join(drawn), "Runs per day")
+        shapes.append(f'<text x="0" y="{height + 13}">{escape(days[0]["date"])}</text>')
+        shapes.append(f'<text x="{width}" y="{height + 13}" text-anchor="end">{escape(days[-1]["date"])}</text>')
+    return _render_svg(width, height + 16, "".join(shapes), "Runs per day")
 
 
-def _svg(width: int, height: int, body: str, label: str) -> str:
+def _render_svg(width: int, height: int, body: str, label: str) -> str:
     return (
         f'<svg width="{width}" height="{height}" viewBox="0 0 {width} {height}" role="img" '
         f'aria-label="{escape(label)}">{body}</svg>'
     )
 
 
-def _runs(frame: Frame, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
-    heads = (*(("Job",) if job else ()), "Due", "State", "Exit code", "Took", "Node", "Trigger", "Cause")
+def _render_runs(site: Frame, runs: Iterable[Execution], root: str, *, job: bool = False) -> str:
+    headers = (*(("Job",) if job else ()), "Due", "State", "Exit code", "Took", "Node", "Trigger", "Cause")
     rows = [
         (
-            *((frame.job_link(run["job_name"], root),) if job else ()),
-            frame.run_link(run, root, show_time(run["fire_time"])),
-            _state(run.get("check") or run["state"]),
+            *((site.job_link(run["job_name"], root),) if job else ()),
+            site.run_link(run, root, show_time(run["fire_time"])),
+            _render_state(run.get("check") or run["state"]),
             "" if run["exit_code"] is None else str(run["exit_code"]),
-            _took(run),
+            _format_duration(run),
             escape(run["node_name"]),
             escape(run["trigger"]),
             escape(cause(run)),
         )
         for run in runs
     ]
-    return _table(heads, rows) if rows else ""
+    return _render_table(headers, rows) if rows else ""
 
 
-def _section(title: str, body: str) -> str:
+def _render_section(title: str, body: str) -> str:
     return f"<h2>{escape(title)}</h2>{body}" if body else ""
 
 
-def _table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Return a table. `rows` are HTML; `heads` are text."""
-    head = "".join(f"<th>{escape(name)}</th>" for name in heads)
+def _render_table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a table. `rows` are HTML; `headers` are text."""
+    head = "".join(f"<th>{escape(name)}</th>" for name in headers)
     body = "".join("<tr>" + "".join(f"<td>{cell}</td>" for cell in row) + "</tr>" for row in rows)
-    return f"<table>{f'<thead><tr>{head}</tr></thead>' if heads else ''}<tbody>{body}</tbody></table>"
+    return f"<table>{f'<thead><tr>{head}</tr></thead>' if headers else ''}<tbody>{body}</tbody></table>"
 
 
-def _text(text: str) -> str:
+def _render_text(text: str) -> str:
     """Escape a text. Keeps the line breaks of several lines."""
     return f"<pre>{escape(text)}</pre>" if "\n" in text else escape(text)
 
 
-def _state(state: str) -> str:
+def _render_state(state: str) -> str:
     return f'<span class="{escape(state)}">{escape(state.replace("_", " "))}</span>'
 
 
-def _took(run: Execution) -> str:
+def _format_duration(run: Execution) -> str:
     seconds = duration(run)
     return "" if seconds is None else show_span(seconds)
-
-
-def _at(text: str) -> datetime:
-    return datetime.fromisoformat(text)

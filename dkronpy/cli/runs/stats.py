@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
+from argparse import Namespace
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.base.context import Exit
+from dkronpy.cli.base.context import Context
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import add_command, count, when
+from dkronpy.cli.base.parser import Subcommands, add_command, count, when
 from dkronpy.core.values.units import show_span
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Execution
 
-_BARS: Final = "▁▂▃▄▅▆▇█"
-_SHOWN: Final = 24
-"""The most runs that a sparkline shows."""
+_BAR_CHARACTERS: Final = "▁▂▃▄▅▆▇█"
+_MAX_SPARKLINE_RUNS: Final = 24
 ENDED: Final = ("success", "failed", "timed_out", "killed", "lost")
 """States of executions that have run and ended."""
 
@@ -39,22 +35,21 @@ class JobStats(NamedTuple):
 
     @property
     def rate(self) -> float:
-        """The share of successful runs."""
         return self.success / (self.success + self.failed)
 
     def record(self) -> dict[str, Any]:
         """Return an object for JSON and YAML. Durations are in seconds; unknown ones are null."""
-        taken = sorted(self.durations)
+        seconds_taken = sorted(self.durations)
         return {
             "job_name": self.name,
             "runs": self.success + self.failed,
             "success": self.success,
             "failed": self.failed,
             "success_rate": round(self.rate, 4),
-            **{f"p{part}": quantile(taken, part / 100) for part in (50, 90, 99)},
-            "max": taken[-1] if taken else None,
+            **{f"p{part}": quantile(seconds_taken, part / 100) for part in (50, 90, 99)},
+            "max": seconds_taken[-1] if seconds_taken else None,
             "last": self.last,
-            "durations": self.durations[-_SHOWN:],
+            "durations": self.durations[-_MAX_SPARKLINE_RUNS:],
         }
 
 
@@ -80,7 +75,7 @@ def add_command_to(group: Subcommands) -> None:
     stats.add_argument("--sort", choices=["name", "runs", "failed", "rate", "time"], default="name")
 
 
-_ORDERS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
+_SORT_KEYS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
     "name": lambda job: job["job_name"],
     "runs": lambda job: -job["runs"],
     "failed": lambda job: -job["failed"],
@@ -89,31 +84,30 @@ _ORDERS: Final[dict[str, Callable[[dict[str, Any]], Any]]] = {
 }
 _LISTING: Final = Listing(
     (
-        Column("JOB", lambda job: job["job_name"], whole=True),
+        Column("JOB", "job_name", whole=True),
         Column("RUNS", lambda job: str(job["runs"]), right=True),
         Column("FAILED", lambda job: str(job["failed"]), right=True, style=lambda text: "red" if text != "0" else ""),
         Column("SUCCESS", lambda job: f"{job['success_rate'] * 100:.4g} %", right=True, rank=1),
-        Column("MEDIAN", lambda job: _span(job["p50"]), right=True, rank=2),
-        Column("90 %", lambda job: _span(job["p90"]), right=True, rank=4),
-        Column("99 %", lambda job: _span(job["p99"]), right=True, rank=5),
-        Column("LONGEST", lambda job: _span(job["max"]), right=True, rank=3),
+        Column("MEDIAN", lambda job: _format_seconds(job["p50"]), right=True, rank=2),
+        Column("90 %", lambda job: _format_seconds(job["p90"]), right=True, rank=4),
+        Column("99 %", lambda job: _format_seconds(job["p99"]), right=True, rank=5),
+        Column("LONGEST", lambda job: _format_seconds(job["max"]), right=True, rank=3),
         Column("LAST RUNS", lambda job: sparkline(job["durations"]), rank=2, whole=True, style="cyan"),
     ),
     ("job_name", "runs", "success", "failed", "success_rate", "p50", "p90", "p99", "max", "last"),
 )
 
 
-def show_stats(context: Context, arguments: Namespace) -> Exit:
+def show_stats(context: Context, arguments: Namespace) -> None:
     query = {"status": ",".join(ENDED), "output_size_limit": "0"}
     query |= {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
-    figures = [
+    executions = [
         execution
         for job in arguments.jobs or [""]
         for execution in context.client.executions(job, query, limit=arguments.limit, page=1000)
     ]
-    rows = sorted((job.record() for job in stats_of(figures)), key=lambda job: job["job_name"])
-    context.output.rows(sorted(rows, key=_ORDERS[arguments.sort]), _LISTING, "No executions.")
-    return Exit.OK
+    rows = sorted((job.record() for job in stats_of(executions)), key=lambda job: job["job_name"])
+    context.output.rows(sorted(rows, key=_SORT_KEYS[arguments.sort]), _LISTING, "No executions.")
 
 
 def stats_of(executions: Iterable[Execution]) -> list[JobStats]:
@@ -122,15 +116,16 @@ def stats_of(executions: Iterable[Execution]) -> list[JobStats]:
     for execution in executions:
         if execution["state"] in ENDED:
             by_job[execution["job_name"]].append(execution)
-    return [_job(name, sorted(runs, key=lambda run: (run["group"], run["attempt"]))) for name, runs in by_job.items()]
+    return [_compute_job_stats(name, runs) for name, runs in by_job.items()]
 
 
-def _job(name: str, runs: Sequence[Execution]) -> JobStats:
+def _compute_job_stats(name: str, runs: Sequence[Execution]) -> JobStats:
+    runs = sorted(runs, key=lambda run: (run["group"], run["attempt"]))
     success = sum(run["success"] for run in runs)
-    taken = [seconds for run in runs if (seconds := duration(run)) is not None]
+    seconds_taken = [seconds for run in runs if (seconds := duration(run)) is not None]
     outcomes = [run["success"] for run in runs if duration(run) is not None]
     last = max((run["finished_at"] for run in runs if run["finished_at"]), key=datetime.fromisoformat, default=None)
-    return JobStats(name, success, len(runs) - success, taken, outcomes, last)
+    return JobStats(name, success, len(runs) - success, seconds_taken, outcomes, last)
 
 
 def duration(run: Execution) -> float | None:
@@ -148,11 +143,12 @@ def quantile(ordered: Sequence[float], part: float) -> float | None:
 
 def sparkline(values: Sequence[float]) -> str:
     """Return a bar for each value, relative to the largest."""
-    most = max(values, default=0.0)
-    if most <= 0:
-        return _BARS[0] * len(values)
-    return "".join(_BARS[min(int(value / most * len(_BARS)), len(_BARS) - 1)] for value in values)
+    maximum = max(values, default=0.0)
+    if maximum <= 0:
+        return _BAR_CHARACTERS[0] * len(values)
+    levels = len(_BAR_CHARACTERS)
+    return "".join(_BAR_CHARACTERS[min(int(value / maximum * levels), levels - 1)] for value in values)
 
 
-def _span(seconds: float | None) -> str:
+def _format_seconds(seconds: float | None) -> str:
     return "-" if seconds is None else show_span(seconds)

@@ -1,60 +1,57 @@
-"""Triggering runs, and following them."""
+"""Implements `dkron job run`, `dkron job trigger` and `dkron trigger`. A trigger is a request to run a job outside its
+schedule. The resulting run is identified by its `group` number."""
 
 from __future__ import annotations
 
 import os
-from argparse import ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import Exit
-from dkronpy.cli.base.output import Column, Listing, pairs, plain
-from dkronpy.cli.base.parser import add_command, add_group, add_pairs, count, when
+from dkronpy.cli.base.context import Context, Exit
+from dkronpy.cli.base.output import Column, Listing, pairs
+from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_pairs, count, when
 from dkronpy.cli.base.terminal import show_relative, show_time
 from dkronpy.cli.runs.executions import cause, execution_listing
 from dkronpy.cli.runs.logs import OPEN, follow_run
 from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
-    from collections.abc import Iterable
-
-    from dkronpy.cli.base.context import Context
-    from dkronpy.cli.base.parser import Subcommands
     from dkronpy.client import Execution
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
 
 
 def follow_to_end(context: Context, job: str, group: int) -> int:
-    """Print a run's output as it is written, and how it ended. Returns the exit code for it. Ctrl-C only stops
-    following."""
+    """Print a run's output live and then its result, and return the exit code. Ctrl-C leaves the run going."""
     executions: list[Execution] = []
     success = False
-    told = {""}
+    printed_reasons = {""}  # an empty reason is never printed
     try:
         for run in follow_run(context, job, group):
             executions, success = run["executions"], run["success"]
-            for reason in {cause(execution) for execution in executions if execution["state"] == "queued"} - told:
-                context.note(plain(f"dkron: {job} waits: {reason}"))
-                told.add(reason)
+            reasons = {cause(execution) for execution in executions if execution["state"] == "queued"}
+            for reason in reasons - printed_reasons:
+                context.warn(f"{job} waits: {reason}")
+                printed_reasons.add(reason)
     except KeyboardInterrupt:
-        _say_how_to_end(context, job, group, executions)
+        _print_interrupt_advice(context, job, group, executions)
         raise
-    last = [execution for execution in executions if execution["attempt"] == executions[-1]["attempt"]]
-    for execution in last:
+    last_attempts = [execution for execution in executions if execution["attempt"] == executions[-1]["attempt"]]
+    for execution in last_attempts:
         if execution["state"] != "success":
-            context.note(plain(f"dkron: {_end(execution)}"))
-    return Exit.OK if success else _exit_code(last)
+            context.warn(_describe_failure(execution))
+    return Exit.OK if success else _choose_exit_code(last_attempts)
 
 
-def _exit_code(last: Iterable[Execution]) -> int:
-    """Return the exit code for a run that has failed: the highest of its last attempts, or 5 if there is none."""
-    codes = [execution["exit_code"] or 0 for execution in last if execution["state"] == "failed"]
+def _choose_exit_code(last_attempts: Iterable[Execution]) -> int:
+    """Return the highest exit code of the failed executions, or `RUN_FAILED` if none of them has a code."""
+    codes = [execution["exit_code"] or 0 for execution in last_attempts if execution["state"] == "failed"]
     return max(codes, default=0) or Exit.RUN_FAILED
 
 
-def _say_how_to_end(context: Context, job: str, group: int, run: Iterable[Execution]) -> None:
+def _print_interrupt_advice(context: Context, job: str, group: int, run: Iterable[Execution]) -> None:
     """Say that a run continues after Ctrl-C, or is still to come."""
     if running := [execution["id"] for execution in run if execution["state"] in OPEN]:
         context.note(f"\ndkron: {job} keeps running\n  Follow it again: dkron job logs {job} --follow")
@@ -64,7 +61,7 @@ def _say_how_to_end(context: Context, job: str, group: int, run: Iterable[Execut
         context.note(f"\ndkron: {job} will still run\n  Cancel it: dkron trigger cancel {job} {group}")
 
 
-def _end(execution: Execution) -> str:
+def _describe_failure(execution: Execution) -> str:
     """Return how an execution without success ended: `backup failed on n1: exit code 3`."""
     where = f" on {execution['node_name']}" if execution["node_name"] else ""
     code = execution["exit_code"]
@@ -101,20 +98,23 @@ def add_commands_to(group: Subcommands) -> None:
     )
     _add_run_arguments(trigger)
     trigger.add_argument(
-        "--at", type=_later, metavar="TIME", help="RFC 3339, local time, or +2h for in two hours (default: now)"
+        "--at",
+        type=_parse_future_time,
+        metavar="TIME",
+        help="RFC 3339, local time, or +2h for in two hours (default: now)",
     )
     trigger.add_argument("--type", metavar="TEXT", help="a type of your choice, which the run can read")
     trigger.add_argument("--description", metavar="TEXT", help="the purpose of the run")
 
 
-def _later(text: str) -> str:
+def _parse_future_time(text: str) -> str:
     """Parse the time of a run. Rejects `2h`, which means two hours ago for other commands."""
     if (time := when(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
         raise ArgumentTypeError(f"{text!r} is in the past: write +{text.strip()}")
     return time
 
 
-def _key(text: str) -> str:
+def _parse_idempotency_key(text: str) -> str:
     if not (text.strip() and text.isascii() and text.isprintable()):
         raise ArgumentTypeError("must be printable ASCII characters, such as deploy-1.2")
     return text
@@ -126,19 +126,19 @@ def _add_run_arguments(command: ArgumentParser) -> None:
     add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
     command.add_argument(
         "--idempotency-key",
-        type=_key,
+        type=_parse_idempotency_key,
         metavar="KEY",
         help="start no second run if the command is repeated with this key within 24 hours",
     )
-    until = command.add_mutually_exclusive_group()
-    until.add_argument(
+    wait_mode = command.add_mutually_exclusive_group()
+    wait_mode.add_argument(
         "--follow",
         "-f",
         action="store_true",
         help="print the output of the run and its retries as it is written; exit with the command's exit code, or 5 if "
         "it has none",
     )
-    until.add_argument(
+    wait_mode.add_argument(
         "--wait", action="store_true", help="wait for the run and its retries to end; exit with 5 if it did not succeed"
     )
 
@@ -165,11 +165,12 @@ def add_commands(commands: Subcommands) -> None:
 
 
 def run_job(context: Context, arguments: Namespace) -> int:
-    more = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
+    trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
+    # The key is chosen here, not by the client, so that an error can tell the user how to retry safely.
     key = arguments.idempotency_key or os.urandom(16).hex()
     try:
         group = context.client.run_job(
-            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **more
+            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **trigger_fields
         )
     except (Unreachable, Unavailable) as error:
         error.add_note(f"To try again without the risk of a second run, add --idempotency-key {key}")
@@ -177,7 +178,7 @@ def run_job(context: Context, arguments: Namespace) -> int:
     if arguments.follow:
         return follow_to_end(context, arguments.name, group)
     if not arguments.wait:
-        then = f" at {show_time(more['at'])}" if more["at"] else " now"
+        then = f" at {show_time(trigger_fields['at'])}" if trigger_fields["at"] else " now"
         triggered = {"job_name": arguments.name, "group": group, "run_id": str(group)}
         context.output.done(triggered, f"Job {arguments.name} will run{then} as group {group}.")
         return Exit.OK
@@ -189,13 +190,13 @@ def run_job(context: Context, arguments: Namespace) -> int:
 def trigger_listing(now: datetime) -> Listing:
     return Listing(
         (
-            Column("JOB", lambda trigger: trigger["job_name"], whole=True),
+            Column("JOB", "job_name", whole=True),
             Column("GROUP", lambda trigger: str(trigger["group"]), whole=True),
             Column("AT", lambda trigger: show_time(trigger["at"])),
             Column("", lambda trigger: show_relative(trigger["at"], now), rank=3),
-            Column("TYPE", lambda trigger: trigger["trigger_type"], rank=1),
-            Column("BY", lambda trigger: trigger["triggered_by"], rank=2),
-            Column("DESCRIPTION", lambda trigger: trigger["trigger_description"], rank=4),
+            Column("TYPE", "trigger_type", rank=1),
+            Column("BY", "triggered_by", rank=2),
+            Column("DESCRIPTION", "trigger_description", rank=4),
             Column("ENVIRONMENT", lambda trigger: pairs(trigger["env"]), rank=5),
         ),
         (
@@ -205,13 +206,11 @@ def trigger_listing(now: datetime) -> Listing:
     )
 
 
-def list_triggers(context: Context, arguments: Namespace) -> Exit:
+def list_triggers(context: Context, arguments: Namespace) -> None:
     triggers = context.client.triggers(arguments.job)
     context.output.rows(triggers, trigger_listing(context.now), "No pending triggers.")
-    return Exit.OK
 
 
-def cancel_trigger(context: Context, arguments: Namespace) -> Exit:
+def cancel_trigger(context: Context, arguments: Namespace) -> None:
     cancelled = context.client.cancel_trigger(arguments.job, arguments.group)
     context.output.done(cancelled, f"Cancelled group {arguments.group} of job {arguments.job}.")
-    return Exit.OK

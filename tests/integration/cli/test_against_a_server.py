@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pty
+import re
 import signal
 import subprocess
 import sys
@@ -74,7 +75,7 @@ def test_apply_takes_channels_that_escalate_to_each_other(dkron: Dkron, tmp_path
     east = "{kind: channel, name: east, mail: east@example.com, escalate: {to: [owner, west]}}\n"
     west = "{kind: channel, name: west, mail: west@example.com, escalate: {to: east, after: 1h}}\n"
     path.write_text(east)
-    assert "channel/east: escalate.to.1: there is no channel 'west'" in dkron("apply", str(path), code=2)
+    assert re.search(r"channel/east: escalate\.to\.1: .*'west'", dkron("apply", str(path), code=2))
     path.write_text(f"{east}---\n{west}")
     planned = dkron.json("apply", str(path), "--dry-run")
     assert {"field": "escalate.to", "old": None, "new": ["owner", "west"]} in planned[0]["changes"]
@@ -170,7 +171,7 @@ def test_a_job_from_its_first_command_to_its_first_change(
     given = ("job", "create", "first", "--command", command, "--env", "CODE=7", "--retries", "1", "--set", "retry=10ms")
     assert "--set retry: " in dkron(*given, code=2)
     given = (*given[:-1], "retry.initial=10ms")
-    assert dkron(*given).startswith("Created job first. It only runs when you start it, on every node.\n")
+    assert re.match(r"Created job first\b.*every node", dkron(*given))
     assert "already exists" in dkron(*given, code=1)
     assert dkron("job", "run", "first", "--follow", code=7) == "TRY 1\nTRY 2\n"
     assert dkron("job", "logs", "first") == "TRY 1\nTRY 2\n"

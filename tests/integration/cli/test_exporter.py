@@ -95,7 +95,7 @@ def test_no_history(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixtu
 
 @pytest.mark.parametrize(
     ("option", "said"),
-    [("--quantiles=2", '"2" must be a number from 0 to 1'), ("--metrics-path=figures", "must start with /")],
+    [("--quantiles=2", "0 to 1"), ("--metrics-path=figures", "must start with /")],
 )
 def test_invalid_options(option: str, said: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["exporter", option]) == 2

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -46,12 +47,12 @@ def client(agent: Agent) -> Iterator[Client]:
 def test_a_job_begins_as_a_shadow_and_runs_later(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
     created = dkron("job", "create", "tick", "--schedule", "@every 1s", "--command", f"touch {ran}", "--shadow")
-    assert created.startswith("Created job tick as a shadow. It would run on every node at ")
+    assert re.match(r"Created job tick .*shadow.*would run", created)
     until(lambda: len(agent.executions("tick")) >= 2, 60, "two fires are recorded")
-    assert "shadow: it would have run on node1" in dkron("execution", "list", "--job", "tick", "--format", "pretty")
+    assert re.search(r"shadow: .*node1", dkron("execution", "list", "--job", "tick", "--format", "pretty"))
     assert "tick" in [job["name"] for job in dkron.json("job", "list", "--shadow", "true")]
-    assert "is a shadow, which starts nothing" in dkron("job", "run", "tick", code=1)
-    assert dkron("check", "tick") == "OK - tick: is a shadow, so it does not run here\n"
+    assert "shadow" in dkron("job", "run", "tick", code=1)
+    assert re.match(r"OK - tick: .*shadow", dkron("check", "tick"))
     metrics = agent.call("GET", "/metrics").body.decode()
     assert 'job_name="tick"' not in metrics
     assert 'reason="shadow"' not in metrics

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -38,6 +39,11 @@ class Result:
 
 
 Dkron = Callable[..., Result]
+
+
+def mentions(text: str, facts: str) -> bool:
+    """Return whether a message has these facts in this order. `…` separates them, and stands for any wording."""
+    return re.search(".*".join(map(re.escape, facts.split("…"))), text, re.DOTALL) is not None
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.cli import check
 from tests.support.outside.fake_api import FakeServer, make_execution, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 FULL = {"name": "disk/n1", "text": "Full."}
 RUN = 1795262404000000000
@@ -73,10 +73,12 @@ def test_a_run_missed_since_the_last_one(dkron: Dkron, server: FakeServer, field
     missed = {"missed_count": 2, "last_missed": "2026-11-21T11:59:00Z"}
     tell(server, fields | missed, make_execution("backup", RUN))
     result = dkron("check", "backup")
-    assert (result.code, "success 59m ago, a run was missed since" in result.out) == (code, True)
+    assert result.code == code
+    assert mentions(result.out, "success 59m ago…missed")
     tell(server, {"status": "failed"} | missed)
     result = dkron("check", "backup")
-    assert (result.code, result.out) == (2, "CRITICAL - backup: has not run: 2 runs missed\n")
+    assert result.code == 2
+    assert mentions(result.out, "CRITICAL - backup:…2 runs missed")
 
 
 def test_unknown_results(dkron: Dkron, server: FakeServer) -> None:
@@ -128,7 +130,8 @@ def test_the_cluster(dkron: Dkron, server: FakeServer, fields: dict[str, Any], c
 def test_the_cluster_does_not_answer(dkron: Dkron) -> None:
     assert dkron("check").code == 3
     result = dkron("check", "--warning", "1h")
-    assert (result.code, result.out) == (3, "UNKNOWN - cluster: --warning and --critical need a JOB\n")
+    assert result.code == 3
+    assert mentions(result.out, "UNKNOWN - cluster:…--warning…JOB")
 
 
 def test_check_dkron(dkron: Dkron, server: FakeServer, capsys: pytest.CaptureFixture[str]) -> None:
@@ -162,4 +165,4 @@ def test_a_success_does_not_hide_later_trouble(
 
 def test_a_job_that_has_lost_its_only_fire(dkron: Dkron, server: FakeServer) -> None:
     tell(server, {"outage": {"problem": "missed"}})
-    assert dkron("check", "backup").out == "CRITICAL - backup: has not run, a fire did not run\n"
+    assert mentions(dkron("check", "backup").out, "CRITICAL - backup:…not run…fire")

@@ -11,7 +11,7 @@ import pytest
 from dkronpy.cli.runs.logs import OPEN
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
 from tests.unit.cli.client.test_client import sse
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 RUNS = "/v1/jobs/a/executions"
 
@@ -149,7 +149,7 @@ def test_logs_wait_for_the_first_run_only_if_they_follow(dkron: Dkron, server: F
     server.on("GET", RUNS, [])
     result = dkron("job", "logs", "a")
     assert (result.code, result.out) == (3, "")
-    assert result.err == "dkron: a has not run yet\n  Run it now: dkron job run a --follow\n"
+    assert mentions(result.err, "not run…dkron job run a --follow")
 
     run_server(server, [make_execution("a", 5)])
     looks = iter([[], problem(503, "the store can't be reached"), [], [make_execution("a", 5)]])

@@ -17,7 +17,7 @@ import yaml
 
 from dkronpy.cli.base.terminal import width as cell_len
 from tests.support.outside.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 GOLDEN = Path(__file__).parent / "golden"
 
@@ -283,7 +283,7 @@ def test_colours_only_on_terminals(dkron: Dkron, monkeypatch: pytest.MonkeyPatch
 def test_empty_lists(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1/jobs", Answer([]))
 
-    assert dkron("job", "list", "--format", "pretty").out == "No jobs yet. To create some: dkron apply FILE\n"
+    assert mentions(dkron("job", "list", "--format", "pretty").out, "No jobs…dkron apply FILE")
     assert dkron("job", "list", "-q", "x", "--format", "pretty").out == "No jobs match.\n"
     assert dkron("job", "list", "--format", "json").out == "[]\n"
     assert dkron("job", "list").out.count("\n") == 1

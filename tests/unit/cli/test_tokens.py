@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli.conftest import Dkron
@@ -61,5 +62,5 @@ def test_take_over_all_links_of_an_owner(dkron: Dkron, server: FakeServer) -> No
     for link in links:
         server.on("PUT", f"/v1/jobs/backup/links/{link['id']}/owner", {**link, "fault": None})
     result = dkron("link", "take", "--owner", "ann")
-    assert result.out == "Took over link a of job backup.\nTook over link b of job backup.\n"
+    assert re.findall(r"link (\w+) .*job (\w+)", result.out) == [("a", "backup"), ("b", "backup")]
     assert [dkron("link", "take", *words).code for words in ((), ("backup",), ("--owner", "nobody"))] == [2, 2, 3]

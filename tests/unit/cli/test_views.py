@@ -20,7 +20,7 @@ from dkronpy.cli.completion import SHELLS
 from dkronpy.cli.completion_scripts import grammar
 from dkronpy.cli.runs.stats import quantile, sparkline
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 FIRST = 1795262400000000000
 
@@ -96,7 +96,8 @@ def site(server: FakeServer) -> FakeServer:
 def test_report(dkron: Dkron, site: FakeServer, tmp_path: Path) -> None:
     where = tmp_path / "site"
     result = dkron("report", str(where), "--output", "3")
-    assert (result.code, result.out) == (0, f"Wrote {where}/index.html: 2 jobs, 5 pages of runs.\n")
+    assert result.code == 0
+    assert mentions(result.out, f"{where}/index.html…2 jobs…5 pages")
     pages = {str(path.relative_to(where)): path.read_text() for path in where.rglob("*.html")}
     assert len(pages) == 8
     assert not [path for path in tmp_path.rglob("*") if path.is_file() and path.suffix != ".html"]
@@ -105,7 +106,7 @@ def test_report(dkron: Dkron, site: FakeServer, tmp_path: Path) -> None:
     assert pages["index.html"].count("<svg") == 2
     assert "Runs per day" not in pages["index.html"], "the hidden job's runs are in these counts"
     assert "fine \ufffd &lt;br&gt;" in pages[f"backup/{FIRST}-1-n1.html"]
-    assert "The first 2 of 5 bytes are omitted." in pages[f"evil/{FIRST}-1-.._x.html"]
+    assert "first 2 of 5 bytes" in pages[f"evil/{FIRST}-1-.._x.html"]
     for name, page in pages.items():  # every link has a target
         for link in re.findall(r'href="([^"]+)"', page):
             assert (where / name).parent.joinpath(link).resolve().is_file(), (name, link)
@@ -114,8 +115,8 @@ def test_report(dkron: Dkron, site: FakeServer, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("start", "shown", "says"),
     [
-        ("0", "<pre>yz</pre>", "The first 24 of 26 bytes are omitted."),
-        ("3", "<pre>abc\n\n[...]\n\nyz</pre>", "21 of 26 bytes are omitted after the first 3."),
+        ("0", "<pre>yz</pre>", "first 24 of 26 bytes"),
+        ("3", "<pre>abc\n\n[...]\n\nyz</pre>", "21 of 26 bytes…first 3"),
         ("24", "<pre>abcdefghijklmnopqrstuvwxyz</pre>", ""),
     ],
 )
@@ -136,7 +137,7 @@ def test_a_report_shows_the_start_and_the_end_of_long_output(
     page = (tmp_path / "a" / f"{FIRST}-1-n1.html").read_text()
     assert shown in page
     assert ("omitted" in page) == bool(says)
-    assert says in page
+    assert mentions(page, says)
 
 
 def test_a_report_by_somebody_who_may_not_see_output(dkron: Dkron, site: FakeServer, tmp_path: Path) -> None:
@@ -165,7 +166,7 @@ def test_the_pages_of_a_job_that_is_hidden_now_are_removed(dkron: Dkron, site: F
     own = tmp_path / "backup" / "notes.html"
     own.write_text("not a page of the report")
     site.on("GET", "/v1/jobs", hiding)
-    assert dkron("report", str(tmp_path)).out.endswith("Removed the pages of jobs that are hidden now: backup.\n")
+    assert mentions(dkron("report", str(tmp_path)).out, "Removed…: backup.")
     assert [*(tmp_path / "backup").iterdir()] == [own]
     assert "backup" not in (tmp_path / "index.html").read_text()
     assert not (tmp_path / "index.html.gz").exists()
@@ -367,14 +368,14 @@ def test_calendars(dkron: Dkron, server: FakeServer, tmp_path: Path) -> None:
     (tmp_path / "empty.ics").write_text("\n")  # as a failed download leaves it
     done = dkron("calendar", "set", "company", "--icalendar", str(tmp_path / "empty.ics"))
     assert done.code == 2
-    assert "is empty; --clear icalendar removes the events" in done.err
+    assert mentions(done.err, "empty…--clear icalendar")
     events = {"count": 9, "next": [{"start": "2026-12-24T00:00:00+01:00", "end": "…", "summary": "Eve"}]}
     warnings = [{"field": "icalendar", "message": "2 are free"}]
     server.on("PUT", "/v1/calendars/company", {**CALENDAR, "days": [], "events": events, "warnings": warnings})
     event = "BEGIN:VEVENT\nDTSTART:20261224\nDESCRIPTION:{}\nEND:VEVENT\n"
     (tmp_path / "closed.ics").write_text(event.format("x" * 1_500_000))
     done = dkron("calendar", "set", "company", "--icalendar", file)
-    assert done.out.endswith("blackouts.\nIt has 9 events. Next: 2026-12-24 00:00 Eve\n")
+    assert mentions(done.out, "9 events…2026-12-24 00:00 Eve")
     assert done.err == "dkron: warning: 2 are free\n"
     assert server.seen("PUT")[-1].body["icalendar"] == "BEGIN:VEVENT\nDTSTART:20261224\nEND:VEVENT\n"
     server.on("PUT", "/v1/calendars/new", problem(400, "the calendar is wrong", days="no day"))

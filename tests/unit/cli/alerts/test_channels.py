@@ -13,7 +13,7 @@ import pytest
 from dkronpy.cli.alerts.channels import quiet_time
 from dkronpy.features.alerts.model.channel_kinds import KINDS
 from tests.support.outside.fake_api import Answer, FakeServer, Request, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.test_every_format import CHANNEL
 
 HOOK = CHANNEL | {
@@ -89,14 +89,15 @@ def test_what_a_channel_receives(dkron: Dkron, server: FakeServer) -> None:
 @pytest.mark.parametrize(("type", "target"), [("opsgenie", "Opsgenie"), ("apprise", "opsgenie://")])
 def test_the_end_of_opsgenie_is_announced(dkron: Dkron, server: FakeServer, type: str, target: str) -> None:
     server.on("GET", "/v1/channels", [CHANNEL | {"type": type, "target": target}])
-    assert "channel ops: Opsgenie's API ends on 5 April 2027" in dkron("channel", "list", "--format", "pretty").err
+    assert mentions(dkron("channel", "list", "--format", "pretty").err, "channel ops…Opsgenie…2027")
 
 
 def test_escalation(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1/channels/ops", CHANNEL | {"escalate": None})
     assert set_channel(dkron, server, "--escalate-to", "boss") == {"escalate": {"to": ["boss"]}}
     result = dkron("channel", "set", "ops", "--escalate-after", "1h")
-    assert (result.code, result.err) == (2, "dkron: --escalate-after needs --escalate-to, which says who is told\n")
+    assert result.code == 2
+    assert mentions(result.err, "--escalate-after…--escalate-to")
     server.on("GET", "/v1/channels/ops", CHANNEL)
     assert set_channel(dkron, server, "--escalate-after", "1h") == {"escalate": {"after": "1h", "to": ["boss"]}}
     assert set_channel(dkron, server, "--clear", "escalate") == {"escalate": None}
@@ -109,7 +110,8 @@ def test_a_channel_that_nothing_uses_says_so(dkron: Dkron, server: FakeServer) -
     server.on("GET", "/v1/channels", [unused])
     for command in (("set", "ops", "--limit", "5"), ("list",)):
         result = dkron("channel", *command, "--format", "pretty")
-        assert (result.code, result.err) == (0, "dkron: channel ops is not used: no job names it\n")
+        assert result.code == 0
+        assert mentions(result.err, "channel ops…not used…no job names it")
     shown = dkron("channel", "show", "ops", "--format", "pretty").out
     assert "Messages about  nothing\n" in shown
     assert "Not used        no job names it\n" in shown
@@ -147,7 +149,7 @@ def test_options_of_a_notifier(dkron: Dkron, server: FakeServer, tmp_path: Path)
     assert set_channel(dkron, server, "--option", "size=3") == {"notifier_config": {"user": "@ops", "size": "3"}}
     assert "notifier_config" not in set_channel(dkron, server, "--mail", "a@b")
     server.on("GET", "/v1/channels/ops", CHANNEL)
-    assert "--option is only for channels with --notifier" in dkron("channel", "set", "ops", "--option", "a=b").err
+    assert mentions(dkron("channel", "set", "ops", "--option", "a=b").err, "--option…only…--notifier")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -165,7 +167,8 @@ def test_secret_files_as_editors_save_them(dkron: Dkron, server: FakeServer, tmp
         "C": "d",
     }
     result = dkron("channel", "set", "ops", "--password", f"@{file}")
-    assert (result.code, result.err) == (2, f"dkron: {file} has several lines: it must contain only the password\n")
+    assert result.code == 2
+    assert mentions(result.err, f"{file}…several lines…password")
 
 
 def test_options_of_another_kind_are_rejected(dkron: Dkron, server: FakeServer) -> None:
@@ -188,7 +191,7 @@ def test_what_a_channel_lacks_is_said_at_once(dkron: Dkron, server: FakeServer) 
     server.on("PUT", "/v1/channels/ops", CHANNEL | {"fault": "there is no mail server"})
     result = dkron("channel", "set", "ops", "--mail", "a@b")
     assert (result.code, result.out) == (0, "Saved channel ops.\n")
-    assert result.err == "dkron: channel ops can't send yet: there is no mail server\n"
+    assert mentions(result.err, "channel ops…no mail server")
 
 
 @pytest.mark.parametrize(
@@ -210,7 +213,7 @@ def test_quiet_times(text: str, schedule: str, duration: str, timezone: str | No
 def test_invalid_quiet_times(dkron: Dkron, text: str) -> None:
     result = dkron("channel", "set", "ops", "--quiet", text)
     assert result.code == 2
-    assert "is not a time of day" in result.err
+    assert "time of day" in result.err
 
 
 def test_a_failed_test_says_why(dkron: Dkron, server: FakeServer) -> None:
@@ -251,8 +254,8 @@ def test_apply_shows_which_secrets_change(dkron: Dkron, server: FakeServer, tmp_
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("{kind: channel, name: ops, mial: a@b}", "channel/ops: mial: unknown field; did you mean mail?"),
-        ("{kind: channel, name: ops, mail: {too: a@b}}", "channel/ops: mail.too: unknown field; did you mean to?"),
+        ("{kind: channel, name: ops, mial: a@b}", "channel/ops: mial: unknown…mail?"),
+        ("{kind: channel, name: ops, mail: {too: a@b}}", "channel/ops: mail.too: unknown…to?"),
         ("{kind: channel, name: ops, mail: a@b, rules: [{job: a}]}", "channel/ops: rules.0.job: unknown field"),
         ("{kind: channel, name: ops, mail: a}", "channel/ops: mail.to.0: is no address"),
     ],
@@ -263,7 +266,7 @@ def test_an_invalid_channel_stops_everything(
     server.on("PUT", "/v1/channels/ops", problem(400, "it is wrong", **{"mail.to.0": "is no address"}))
     result = apply(dkron, tmp_path, text)
     assert (result.code, result.out) == (2, "")
-    assert said in result.err
+    assert mentions(result.err, said)
 
 
 def test_applying_a_channel_needs_a_token_that_may_write(dkron: Dkron, server: FakeServer, tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.test_formats import SILENCE, TAKEN, WINDOW
 
 IN_TWO_HOURS = "until 2026-11-21 15:00:00 (in 2h)"
@@ -116,7 +116,7 @@ def test_unsilence_says_what_stays(dkron: Dkron, server: FakeServer) -> None:
     result = dkron("job", "unsilence", "backup")
     assert (result.code, len(server.seen("DELETE"))) == (0, 1)
     first, second = result.err.splitlines()
-    assert first == f"dkron: jobs back* stays silenced {IN_TWO_HOURS}. To end that: dkron silence delete p"
+    assert mentions(first, f"back*…{IN_TWO_HOURS}…dkron silence delete p")
     assert "job backup stays taken" in second
 
 

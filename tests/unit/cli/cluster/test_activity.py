@@ -114,4 +114,4 @@ def test_an_export_that_breaks_off_fails(dkron: Dkron, server: FakeServer) -> No
 def test_an_export_says_that_an_old_server_has_no_values(dkron: Dkron, server: FakeServer) -> None:
     for acts, warnings in (([ROLE], 0), ([act(2), act(1)], 1)):
         server.on("GET", "/v1/activity", acts)
-        assert dkron("activity", "--export", "csv").err.count("shows no old and new values") == warnings
+        assert dkron("activity", "--export", "csv").err.count("upgrade") == warnings

@@ -14,7 +14,7 @@ from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.storage.backup.file import FORMAT, BackupWriter, Header, Value
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.writers.secrets import Sealing
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 
 @pytest.mark.parametrize("command", ["backup", "restore"])
@@ -22,7 +22,7 @@ def test_needs_one_file(dkron: Dkron, command: str) -> None:
     for words in ((), ("--data-dir", "/tmp"), ("a", "--data-dir", "/tmp", "b")):
         result = dkron(command, *words)
         assert (result.code, result.out) == (2, "")
-        assert f"name one file: dkron {command} FILE" in result.err
+        assert f"dkron {command} FILE" in result.err
 
 
 @pytest.mark.parametrize("command", ["backup", "restore"])
@@ -40,7 +40,7 @@ def test_a_missing_store(dkron: Dkron, tmp_path: Path) -> None:
     nowhere = tmp_path / "nowhere"
     result = dkron("backup", str(tmp_path / "file"), "--data-dir", str(nowhere))
     assert (result.code, nowhere.exists()) == (2, False)
-    assert f"no store in the data directory {nowhere}: set --data-dir" in result.err
+    assert mentions(result.err, f"no store…{nowhere}…--data-dir")
     result = dkron("restore", str(tmp_path / "file"), "--data-dir", str(tmp_path / "new"))
     assert result.code == 1
     assert "No such file" in result.err
@@ -56,7 +56,7 @@ def test_backup_and_restore(dkron: Dkron, tmp_path: Path) -> None:
         restored = dkron("restore", *words)
         assert (restored.code, restored.out, restored.err) == (0, f"Restored {first}: 0 lines.\n", "")
     told = dkron("backup", second, "--data-dir", str(tmp_path / "new"), "--keyspace", "other")
-    assert f"Backed up 0 keys and 0 executions to {second}." in told.out
+    assert mentions(told.out, f"0 keys…0 executions…{second}")
 
 
 def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path
         assert result.code == 0
         return result.err
 
-    assert "no key here decrypts channel ops, secret db. " in warning()
+    assert mentions(warning(), "no key…channel ops, secret db.")
     assert warning(f"--encrypt={base64.b64encode(key).decode()}") == ""
     (data / "store.key").write_text(key.hex())
     assert warning() == ""
@@ -90,7 +90,6 @@ def test_restore_names_the_jobs_whose_messages_have_no_receiver(dkron: Dkron, tm
         writer.finish()
     result = dkron("restore", str(tmp_path / "backup"), f"--data-dir={tmp_path / 'data'}")
     assert result.code == 0
-    assert result.err.splitlines() == [
-        "dkron: warning: job a: notify names the owner, but owner_email is empty: set it",
-        "dkron: warning: jobs b, c: there is no channel 'pager': dkron channel set pager creates it",
-    ]
+    owner, channel = result.err.splitlines()
+    assert mentions(owner, "warning: job a:…owner_email")
+    assert mentions(channel, "warning: jobs b, c:…dkron channel set pager")

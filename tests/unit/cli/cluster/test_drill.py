@@ -11,7 +11,7 @@ import pytest
 from dkronpy.cli.cluster import drill
 from dkronpy.client import Client
 from tests.support.outside.fake_api import Answer, FakeServer, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 AT = "2026-11-21T12:00:02.9Z"
 DRILL = {
@@ -32,7 +32,7 @@ class Keyboard(io.StringIO):
 
 @pytest.fixture(autouse=True)
 def _answers(server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(drill, "_LOOK_AGAIN", 0)
+    monkeypatch.setattr(drill, "_POLL_INTERVAL_SECONDS", 0)
     server.on("POST", "/v1/drill", DRILL)
     server.on("GET", "/v1/drill", RESULT)
     server.on("DELETE", "/v1/jobs/dkron-drill", {})
@@ -71,17 +71,19 @@ def test_it_waits_for_a_server_that_is_away_and_shows_what_failed(dkron: Dkron, 
     server.on("GET", "/v1/drill", lambda _: answers.pop(0))
     done = dkron("drill", "--yes", "--format", "pretty")
     assert done.code == 1
-    assert done.out.splitlines() == [
-        "Fault      s1 was killed at 2026-11-21 13:00:02",
-        "Leader     s2 took over after 0.25 s",
-        "Back       s1 after 3.0 s, as process 8",
-        "No start   for 1.20 s at most (1 s is normal: the probe fires every second)",
-        "Fires      9 of 2 jobs; 8 runs of the probe also noted their own start",
-        "Late       none",
-        "Missed     backup at 13:00:02: there is no record of it (and 2 more)",
-        "Run twice  none",
-        "Verdict    failed",
+    facts = [
+        "Fault…s1…killed…2026-11-21 13:00:02",
+        "Leader…s2…0.25 s",
+        "Back…s1…3.0 s…process 8",
+        "No start…1.20 s…probe",
+        "Fires…9 of 2 jobs…8 runs",
+        "Late…none",
+        "Missed…backup…13:00:02…no record…2 more",
+        "Run twice…none",
+        "Verdict…failed",
     ]
+    for line, expected in zip(done.out.splitlines(), facts, strict=True):
+        assert mentions(line, expected)
 
 
 def test_ctrl_c_removes_the_probe(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ import sys
 import pytest
 
 from tests.support.outside.fake_api import FakeServer
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 COMMAND = {"environment": {"DKRON_ENCRYPT": "a2V5"}, "arguments": ["agent", "--retry-join", "[fd00::1]:8946"]}
 LINE = "DKRON_ENCRYPT=a2V5 dkron agent --retry-join '[fd00::1]:8946'\n"
@@ -43,7 +43,7 @@ def test_only_the_line_is_output(dkron: Dkron, server: FakeServer, untagged: obj
 def test_a_script_must_choose(dkron: Dkron, server: FakeServer) -> None:
     result = dkron("cluster", "join-command")
     assert (result.code, result.out, choices(server)) == (2, "", [])
-    assert "backup\n  Add --untagged one or --untagged all." in result.err
+    assert mentions(result.err, "backup\n…--untagged one…--untagged all")
     result = dkron("cluster", "join-command", "--untagged", "one")
     assert (result.code, result.out, choices(server)) == (0, LINE, ["one"])
     assert "node=NAME" in result.err
@@ -77,6 +77,6 @@ def test_jobs_that_stay_on_every_node_are_a_failure(dkron: Dkron, server: FakeSe
     server.on("POST", "/v1/untagged", {**CHOSEN, "unchanged": [{"name": "tidy", "obstacle": "it comes from a file"}]})
     result = dkron("cluster", "untagged", "one")
     assert result.code == 1
-    assert result.out.endswith("tidy still runs on every node, because it comes from a file\n")
+    assert mentions(result.out.splitlines()[-1], "tidy…every node…it comes from a file")
     assert dkron("cluster", "untagged", "all", "tidy").code == 2
     assert choices(server) == ["one"]

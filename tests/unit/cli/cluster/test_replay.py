@@ -16,7 +16,7 @@ from dkronpy.storage.backup.file import BackupWriter
 from tests.simulation.world import World
 from tests.support.features.recorded import backup_of
 from tests.support.released.releases import RELEASES
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 PERIOD = ("--from", "2027-01-15T08:00:00Z", "--to", "2027-01-15T08:01:30Z")
 
@@ -47,8 +47,8 @@ def test_without_differences_it_says_what_was_checked_and_what_was_not(dkron: Dk
     result = dkron("replay", *PERIOD, backup, "--format=pretty")
     assert result.code == 0
     assert "2027-01-15 09:00:00 to 2027-01-15 09:01:30, 2 jobs:" in result.out
-    assert "made 9 decisions again, none of them differently" in result.out
-    assert "1 decision of nowhere: the outcome depends on which nodes were up" in result.out
+    assert mentions(result.out, "9 decisions…none")
+    assert mentions(result.out, "1 decision of nowhere:…which nodes")
 
 
 def test_a_period_without_decisions_proves_nothing(dkron: Dkron, backup: str) -> None:

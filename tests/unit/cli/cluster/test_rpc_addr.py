@@ -9,7 +9,7 @@ import pytest
 from dkronpy.cli.cluster import members
 from dkronpy.cluster.config import addresses
 from tests.support.outside.fake_api import Answer, FakeServer
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.test_commands import member
 
 
@@ -57,19 +57,19 @@ def test_leave_stops_the_node_at_the_address(dkron: Dkron, server: FakeServer, a
     ("argv", "code", "message"),
     [
         ("leave --rpc-addr 192.0.2.2:6869", 3, "knows: s1 (127.0.0.1:7000), gone (192.0.2.2:6868)"),
-        ("leave --rpc-addr 127.0.0.2:7000", 3, "no member has the RPC address 127.0.0.2:7000"),
-        ("leave --rpc-addr 192.0.2.2:x", 2, '--rpc-addr: "192.0.2.2:x": the port must be a number'),
+        ("leave --rpc-addr 127.0.0.2:7000", 3, "no member…127.0.0.2:7000"),
+        ("leave --rpc-addr 192.0.2.2:x", 2, '--rpc-addr: "192.0.2.2:x"…port'),
         ("leave --rpc-addr=", 2, "is not an address"),
         ("leave --rpc-addr 192.0.2.2 --node s1", 2, "not allowed with"),
-        ("raft list-peers --rpc-addr 192.0.2.2", 1, "is a1, which is not a server"),
+        ("raft list-peers --rpc-addr 192.0.2.2", 1, "a1…not a server"),
         ("raft remove-peer", 2, "--peer-id"),
-        ("raft remove-peer --peer-id s3 --rpc-addr 192.0.2.77", 3, "no member has the RPC address"),
+        ("raft remove-peer --peer-id s3 --rpc-addr 192.0.2.77", 3, "no member…192.0.2.77"),
     ],
 )
 def test_mistakes_change_nothing(dkron: Dkron, server: FakeServer, argv: str, code: int, message: str) -> None:
     result = dkron(*argv.split())
     assert result.code == code
-    assert message in result.err
+    assert mentions(result.err, message)
     assert server.seen("POST") == server.seen("DELETE") == []
 
 

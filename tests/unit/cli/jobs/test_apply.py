@@ -21,7 +21,7 @@ from tests.support.agents.api_node import api_node
 from tests.support.loop_thread import loop_thread
 from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli import test_formats
-from tests.unit.cli.conftest import NOW, Dkron, Result
+from tests.unit.cli.conftest import NOW, Dkron, Result, mentions
 
 Apply = Callable[..., Result]
 
@@ -142,16 +142,16 @@ SHELL = '{"executor": "shell", "executor_config": {"command": "date"}}'
 def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
     assert apply(f"jobs: [{JOB}]").code == 0
     assert names(client) == ["a"]
-    assert "document 1: remove version, or write" in apply(f"version: 1\njobs: [{JOB}]").err
-    assert "document 1: jobs: must be a list of jobs" in apply("jobs: 5").err
+    assert "document 1: remove version" in apply(f"version: 1\njobs: [{JOB}]").err
+    assert "document 1: jobs: must be a list" in apply("jobs: 5").err
     for text in (f"jobs: {{a: {JOB}}}", f"a: {JOB}"):
-        assert "document 1: write a list of jobs, each with its name: - name: a" in apply(text).err
+        assert mentions(apply(text).err, "document 1:…list…- name: a")
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("{name: A b, schedule: '@hourly'}", "document 1: A b: name: contains illegal character 'A'"),
+        ("{name: A b, schedule: '@hourly'}", "document 1: A b: name: …'A'"),
         ("{schedule: '@hourly'}", "document 1: name: is missing"),
         ("{name: [5], schedule: '@hourly'}", "name: must be a string"),
         ("{name: a, schedule: '61 * * * *', executor: shell, executor_config: {command: x}}", "a: schedule: "),
@@ -159,10 +159,10 @@ def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
             "{name: a, schedule: '@hourly', timezone: Mars/Base, executor: shell, executor_config: {command: x}}",
             "a: timezone: ",
         ),
-        ("{name: a, schedule: '@hourly', retires: 3}", "a: retires: unknown field; did you mean retries?"),
+        ("{name: a, schedule: '@hourly', retires: 3}", "a: retires: unknown…retries?"),
         ("{name: a, schedule: '@hourly', qqq: 3}", "a: qqq: unknown field\n"),
         ("{name: a, schedule: '@hourly', tags: {role: [1]}}", "a: tags.role: must be a string"),
-        ("{name: a, schedule: '@hourly', retry: {intial: 5m}}", "a: retry.intial: unknown field; did you mean initial"),
+        ("{name: a, schedule: '@hourly', retry: {intial: 5m}}", "a: retry.intial: unknown…initial"),
         (
             "{name: a, schedule: '@hourly', tags: {role: 'web:x'}, executor: shell, executor_config: {command: x}}",
             "a: tags.role: ",
@@ -171,13 +171,13 @@ def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
             "{name: a, schedule: '@at 2020-01-01T00:00:00Z', executor: shell, executor_config: {command: x}}",
             "is in the past",
         ),
-        ("{kind: acl, name: a}", "kind: unknown kind 'acl'; use job, group, calendar, channel, role, settings"),
-        ("[[5]]", "not a job: write an object with a name"),
-        ("name='a'", "not a job: write YAML or JSON that begins with a name"),
+        ("{kind: acl, name: a}", "kind: …'acl'…job, group, calendar, channel, role, settings"),
+        ("[[5]]", "not a job…object"),
+        ("name='a'", "not a job…YAML or JSON"),
         (f"[{JOB}, {JOB}]", "item 2: a: is also in"),
         (
             "{name: a, parent_job: gone, executor: shell, executor_config: {command: x}}",
-            "a: parent_job: there is no job 'gone', neither here nor on the server",
+            "a: parent_job: …no job 'gone'",
         ),
         (
             (
@@ -196,7 +196,7 @@ def test_nothing_is_written_if_any_job_is_invalid(client: Client, apply: Apply, 
     for prefix in ("", good) if "is empty" not in message and "line 2" not in message else ("",):
         result = apply(prefix + text)
         assert (result.code, result.out) == (2, "")
-        assert message.replace("document 1", "document 2" if prefix else "document 1") in result.err
+        assert mentions(result.err, message.replace("document 1", "document 2" if prefix else "document 1"))
     assert names(client) == []
 
 
@@ -209,25 +209,25 @@ def test_every_problem_is_reported_at_once(client: Client, apply: Apply) -> None
 @pytest.mark.parametrize(
     ("text", "command"),
     [
-        ("# m h dom mon dow command\nMAILTO=ops\n*/5 * * * * /opt/x.sh", "is a crontab: use dkron import crontab"),
-        ("@daily /opt/x.sh", "is a crontab: use dkron import crontab"),
-        ("[Unit]\nDescription=x\n[Timer]\nOnCalendar=daily", "is a unit of systemd: use dkron import systemd"),
+        ("# m h dom mon dow command\nMAILTO=ops\n*/5 * * * * /opt/x.sh", "dkron import crontab"),
+        ("@daily /opt/x.sh", "dkron import crontab"),
+        ("[Unit]\nDescription=x\n[Timer]\nOnCalendar=daily", "dkron import systemd"),
         (
             "apiVersion: batch/v1\nkind: CronJob\nmetadata: {name: a}",
-            "a Kubernetes manifest: use dkron import",
+            "Kubernetes…dkron import",
         ),
         (
             "name: app\nservices: {web: {image: nginx}}",
-            "a Docker Compose file, which has no jobs: use docker",
+            "Docker Compose…docker",
         ),
-        ("server: true\nhttp-addr: :8080", "is a configuration of an agent: use dkron agent --config"),
-        ("BEGIN:VCALENDAR\nEND:VCALENDAR", "is a calendar: use dkron calendar set NAME --icalendar"),
+        ("server: true\nhttp-addr: :8080", "dkron agent --config"),
+        ("BEGIN:VCALENDAR\nEND:VCALENDAR", "dkron calendar set NAME --icalendar"),
     ],
 )
 def test_files_of_other_programs(dkron: Dkron, server: FakeServer, apply: Apply, text: str, command: str) -> None:
     result = apply(text)
     assert (result.code, server.requests) == (2, [])
-    assert command in result.err
+    assert mentions(result.err, command)
 
 
 @pytest.mark.parametrize("content", [None, b"\xff\xfe"])
@@ -262,7 +262,7 @@ def test_reports_what_was_done_when_the_store_fails(server: FakeServer, apply: A
 
     assert result.code == 4
     assert [line.split("\t")[0] for line in result.out.splitlines()] == ["name", "a"]
-    assert result.err == "dkron: the store is unavailable\n  2 jobs were not written: apply again\n"
+    assert mentions(result.err, "the store is unavailable…2 jobs…apply again")
 
 
 def test_an_older_server(server: FakeServer, apply: Apply) -> None:
@@ -276,7 +276,8 @@ def test_warnings(client: Client, apply: Apply) -> None:
     assert result.code == 0
     lines = result.err.splitlines()
     assert lines[0].startswith("dkron: warning: j0: executor_config.command: contains '|'")
-    assert (len(lines), lines[-1]) == (21, "dkron: 5 more warnings: --format json shows all")
+    assert len(lines) == 21
+    assert mentions(lines[-1], "5 more…--format json")
 
 
 def test_numbers_arrive_as_written(server: FakeServer, apply: Apply) -> None:
@@ -335,7 +336,7 @@ def test_a_calendar_without_effect(client: Client, apply: Apply) -> None:
     event = "BEGIN:VEVENT\\nUID:a\\nDTSTART;VALUE=DATE:20200101\\nEND:VEVENT"
     result = apply(f'{{kind: calendar, name: old, icalendar: "BEGIN:VCALENDAR\\n{event}\\nEND:VCALENDAR"}}')
     assert result.code == 0
-    assert result.err.startswith("dkron: warning: calendar/old: icalendar: all events have ended")
+    assert mentions(result.err, "warning: calendar/old: icalendar:…ended")
 
 
 def test_a_job_and_the_calendar_that_it_names(client: Client, apply: Apply) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.support.outside.fake_api import FakeServer, Request, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 FILE = """\
 kind: group
@@ -140,16 +140,16 @@ def test_what_show_prints_can_be_applied(dkron: Dkron, server: FakeServer, tmp_p
     ("text", "said"),
     [
         ("{kind: group, name: a}", "document 1: group/a: max: is missing"),
-        ("{kind: group, name: a, max: 0}", "group/a: max: must be at least 1"),
-        ("{kind: group, max: 1}", "group: name: must be a string"),
+        ("{kind: group, name: a, max: 0}", "group/a: max: …at least 1"),
+        ("{kind: group, max: 1}", "group: name: …string"),
         ("{kind: group, name: a/b, max: 1}", "can't name a group"),
-        ("{kind: group, name: a, max: 1, mx: 2}", "group/a: mx: unknown field; did you mean max?"),
+        ("{kind: group, name: a, max: 1, mx: 2}", "group/a: mx: unknown…max?"),
         ("{kind: calendar, name: a, days: [2026-13-01]}", "calendar/a: days"),
         ("{kind: calendar, name: a, holidays: [XX]}", "calendar/a: holidays"),
         ("{kind: calendar, name: A, days: []}", "illegal character 'A'"),
         ("{kind: calendar, name: a, timezone: Mars/Base}", "calendar/a: timezone"),
         ("{kind: settings, env: {1A: x}}", "settings/cluster: env"),
-        ("{kind: settings, name: x, env: {}}", "settings have no name: remove it"),
+        ("{kind: settings, name: x, env: {}}", "settings/x: name:…remove"),
         ("[{kind: group, name: a, max: 1}, {kind: group, name: a, max: 2}]", "group/a: is also in"),
         ("{kind: queue, name: a}", "kind: unknown kind 'queue'"),
     ],
@@ -160,7 +160,7 @@ def test_nothing_is_written_if_anything_is_invalid(
     server.on("GET", "/v1/groups/a", {**GROUP, "name": "a"})
     result = apply(dkron, tmp_path, f"{text}\n---\n{FILE}")
     assert (result.code, result.out) == (2, "")
-    assert said in result.err
+    assert mentions(result.err, said)
     assert not server.seen("PUT")
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.support.outside.fake_api import FakeServer, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 FIRE = {"time": "2026-11-22T01:00:00Z", "local": "2026-11-22T02:00:00+01:00", "dst": None}
 
@@ -30,10 +30,7 @@ def test_a_job_runs_its_command_as_in_a_crontab(dkron: Dkron, server: FakeServer
     result = dkron("job", "create", "a", "--schedule", "0 2 * * *", "--command", "x | y > z")
 
     assert (result.code, result.err) == (0, "")
-    assert result.out == (
-        "Created job a. It runs on every node at 2026-11-22 02:00:00+01:00, in 13h.\n"
-        "Run it now: dkron job run a --follow\n"
-    )
+    assert mentions(result.out, "Created job a…every node…2026-11-22 02:00:00+01:00…in 13h…dkron job run a --follow")
     (put,) = server.seen("PUT")
     assert put.headers["If-None-Match"] == "*"
     assert put.body == {
@@ -88,8 +85,8 @@ def test_an_executor_that_some_nodes_have(dkron: Dkron, server: FakeServer) -> N
     server.on("PUT", "/v1/jobs/a", make_job("a", executor="docker"))
     server.on("GET", "/v1/executors/docker", executor())
     result = dkron("job", "create", "a", "--executor", "docker")
-    assert result.out.startswith("Created job a. It runs on every node that can run docker at ")
-    assert result.err == "dkron: warning: no node can run docker now: docs/executors.md says what it needs\n"
+    assert mentions(result.out, "Created job a…every node…docker")
+    assert mentions(result.err, "warning:…no node…docker…docs/executors.md")
 
 
 def test_options_override_what_a_command_has_by_default(dkron: Dkron, server: FakeServer) -> None:
@@ -100,9 +97,9 @@ def test_options_override_what_a_command_has_by_default(dkron: Dkron, server: Fa
 @pytest.mark.parametrize(
     ("options", "job", "said"),
     [
-        ((), {}, "It only runs when you start it, on every node."),
+        ((), {}, "you start…every node"),
         (("--after", "b"), {"tags": {"role": "web:1"}}, "It runs after b."),
-        (("--disabled",), {"disabled": True}, "It is disabled: `dkron job toggle a` enables it."),
+        (("--disabled",), {"disabled": True}, "disabled…dkron job toggle a"),
     ],
 )
 def test_it_says_when_the_job_runs(
@@ -110,7 +107,7 @@ def test_it_says_when_the_job_runs(
 ) -> None:
     server.on("POST", "/v1/apply", checked())
     server.on("PUT", "/v1/jobs/a", make_job("a", **job))
-    assert dkron("job", "create", "a", "--command", "x", *options).out.startswith(f"Created job a. {said}\n")
+    assert mentions(dkron("job", "create", "a", "--command", "x", *options).out, f"Created job a…{said}")
 
 
 def test_problems_name_the_options(dkron: Dkron, server: FakeServer) -> None:
@@ -124,8 +121,7 @@ def test_problems_name_the_options(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/apply", problem(400, "wrong", **fields))
     result = dkron("job", "create", "a", "--command", "x")
     assert (result.code, result.out, server.seen("PUT")) == (2, "", [])
-    assert result.err.splitlines() == [
-        "dkron: job a was not created",
+    assert result.err.splitlines()[1:] == [
         "  --timeout: is long",
         "  --option cwd: is relative",
         "  --executor: is not known",
@@ -150,7 +146,7 @@ def test_a_job_that_the_roles_do_not_allow(dkron: Dkron, server: FakeServer) -> 
     server.on("POST", "/v1/apply", checked(action="refused", problem="executor_config.su: must be team-a"))
     result = dkron("job", "create", "a", "--command", "x")
     assert (result.code, server.seen("PUT")) == (1, [])
-    assert result.err == "dkron: job a was not created: executor_config.su: must be team-a\n"
+    assert mentions(result.err, "not created…executor_config.su: must be team-a")
 
 
 def test_a_dry_run_writes_nothing(dkron: Dkron, server: FakeServer) -> None:

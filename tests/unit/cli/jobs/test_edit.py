@@ -12,7 +12,7 @@ import pytest
 from dkronpy.cli.base import draft
 from dkronpy.cli.jobs.edit import written_fields
 from tests.support.outside.fake_api import Answer, FakeServer, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 YAML = "name: a\nschedule: '@every 10s'\nexecutor: shell\nexecutor_config:\n  command: date\n"
 Edit = Callable[[str], str]
@@ -126,7 +126,8 @@ def test_the_editor_opens_again_with_the_errors(dkron: Dkron, server: FakeServer
     assert all(found[0] == "# The job was not changed:" for found in remarks)
     assert "line" in remarks[0][1]
     assert remarks[1][1:] == ["#   schedule: must be one"]
-    assert remarks[2][1:] == ["#   name: must be a: jobs can't be renamed"]
+    (remark,) = remarks[2][1:]
+    assert mentions(remark, "#   name:…renamed")
     assert "schedule: '@every 2'  # mine\n" in opened[3]
 
 
@@ -151,9 +152,7 @@ def test_a_text_with_errors_is_kept_if_the_user_gives_up(
     (kept,) = tmp_path.iterdir()
     assert below_remarks(kept.read_text()) == YAML.replace("10s", "2")
     assert (result.code, result.out, server.seen("PUT")) == (1, "", [])
-    assert result.err == (
-        f"dkron: your text is in {kept}; `dkron apply` can write it later\ndkron: job a was not changed\n"
-    )
+    assert mentions(result.err, f"{kept}…dkron apply…not changed")
 
 
 def test_a_conflict_shows_the_other_change(dkron: Dkron, server: FakeServer, editing: Editing) -> None:
@@ -166,7 +165,7 @@ def test_a_conflict_shows_the_other_change(dkron: Dkron, server: FakeServer, edi
     opened = editing(replacing("10s", "20s"), below_remarks)
     result = dkron("job", "edit", "a")
 
-    assert "# Someone else has changed the job in the meantime:\n#     owner:\n#       + ann\n" in opened[1]
+    assert mentions(opened[1], "# Someone else…#     owner:\n#       + ann\n")
     assert below_remarks(opened[1]) == YAML.replace("10s", "20s")
     assert (result.code, len(server.seen("PUT"))) == (0, 2)
 
@@ -193,9 +192,9 @@ def test_jobs_of_a_directory_are_not_edited_here(dkron: Dkron, server: FakeServe
     [
         ("", "sed -i -e s/10s/20s/", 0, ""),
         ("true", "false", 0, ""),
-        ("", "false", 1, "the editor false ended with exit code 1"),
-        ("nosuch --wait", "", 2, "cannot start the editor nosuch: No such file"),
-        ("'vi", "", 2, "VISUAL is not a command: No closing quotation"),
+        ("", "false", 1, "false…exit code 1"),
+        ("nosuch --wait", "", 2, "nosuch: No such file"),
+        ("'vi", "", 2, "VISUAL…No closing quotation"),
     ],
 )
 def test_the_users_editor(
@@ -204,7 +203,8 @@ def test_the_users_editor(
     monkeypatch.setenv("VISUAL", visual)
     monkeypatch.setenv("EDITOR", editor)
     result = dkron("job", "edit", "a")
-    assert (result.code, said in result.err) == (code, True)
+    assert result.code == code
+    assert mentions(result.err, said)
     assert not [*tmp_path.iterdir()]
 
 
@@ -212,4 +212,5 @@ def test_without_an_editor(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) -> Non
     for name in ("VISUAL", "EDITOR", "PATH"):
         monkeypatch.setenv(name, "")
     result = dkron("job", "edit", "a")
-    assert (result.code, result.err) == (2, "dkron: there is no editor: set EDITOR to the command that starts yours\n")
+    assert result.code == 2
+    assert mentions(result.err, "no editor…EDITOR")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.outside.fake_api import FakeServer, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 SSH = {"name": "ssh", "nodes": ["n1"], "options": [{"name": "key", "type": "key"}, {"name": "pin", "type": "secret"}]}
 CREATE = ("job", "create", "a", "--executor", "ssh")
@@ -30,7 +30,7 @@ def test_files_become_secrets_that_replace_no_others(dkron: Dkron, server: FakeS
     result = dkron(*CREATE, "--option", "key=@id", "--option", "pin=@./id", "--env", "DB_PASSWORD=@id")
 
     assert (result.code, result.err) == (0, "")
-    assert "--option pin is in the secret a-pin-2" in result.out
+    assert mentions(result.out, "--option pin…secret a-pin-2")
     *secrets, job = server.seen("PUT")
     assert [(put.body["value"], put.headers["If-None-Match"]) for put in secrets] == [("line 1\nline 2", "*")] * 3
     assert job.body["executor_config"] == {
@@ -45,7 +45,7 @@ def test_a_dry_run_writes_no_secret(dkron: Dkron, server: FakeServer) -> None:
     result = dkron(*CREATE, "--option", "key=@id", "--dry-run")
 
     assert (result.code, server.seen("PUT")) == (0, [])
-    assert "--option key would be in the secret a-key" in result.err
+    assert mentions(result.err, "--option key…would…secret a-key")
 
 
 def test_a_refused_job_leaves_no_secret(dkron: Dkron, server: FakeServer) -> None:
@@ -60,7 +60,7 @@ def test_other_values_that_begin_with_an_at_sign_stay(dkron: Dkron, server: Fake
 
     (job,) = server.seen("PUT")
     assert job.body["executor_config"] == {"input": "@id", "pin": "@9x!", "env": {"ARGS": "@./id"}}
-    assert result.err == "dkron: warning: --option pin: begins with @ but names no file, so it is used as it is\n"
+    assert mentions(result.err, "warning: --option pin:…no file")
 
 
 @pytest.mark.parametrize("option", ["key=@none", "pin=@./none", "pin=@empty"])

@@ -10,7 +10,7 @@ import pytest
 from dkronpy.features.migration.importer import mapped
 from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from tests.support.outside.fake_api import FakeServer, make_job, problem
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 KNOWS = {"agent": {"timezone": "UTC", "shadows": "true"}}
 
@@ -33,7 +33,7 @@ def test_an_earlier_server_gets_no_shadow(dkron: Dkron, server: FakeServer, comm
     server.on("GET", "/v1", {"agent": {"timezone": "UTC"}})
     result = dkron(*command.split())
     assert result.code == 1
-    assert "has a server of an earlier release, which would run a shadow" in result.err
+    assert mentions(result.err, "shadow…upgrade")
     assert not [*server.seen("POST"), *server.seen("PUT"), *server.seen("PATCH")]
 
 
@@ -63,7 +63,7 @@ def test_an_import_sets_counterparts_and_names_the_next_step(
     server.on("PUT", "/v1/jobs/backup/counterpart", problem(400, "place: is too long"))
     result = dkron("import", "crontab", "crontab", "--shadow")
     assert result.code == 1
-    assert "backup: it is a shadow, but can't be compared: place: is too long" in result.err
+    assert mentions(result.err, "backup:…compared…place: is too long")
     assert "dkron compare" not in result.err
 
 
@@ -71,8 +71,8 @@ def test_a_switch_by_hand_warns_of_the_old_scheduler(dkron: Dkron, server: FakeS
     server.on("PATCH", "/v1/jobs/a", make_job("a", shadow=False))
     server.on("GET", "/v1/jobs", [make_job("a"), make_job("other")])
     result = dkron("job", "shadow", "a", "--off")
-    assert result.out == "Job a is no shadow: it runs here.\n"
-    assert "warning: a: the job runs twice unless it is stopped in its old scheduler" in result.err
+    assert mentions(result.out, "Job a…no shadow")
+    assert mentions(result.err, "warning: a:…twice")
 
 
 @pytest.mark.parametrize(

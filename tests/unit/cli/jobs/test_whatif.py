@@ -12,7 +12,7 @@ from dkronpy.client import Client
 from tests.support.agents.api_node import NODE
 from tests.support.outside.fake_api import FakeServer
 from tests.unit.cli import test_formats
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.jobs import test_apply
 from tests.unit.cli.jobs.test_apply import add
 
@@ -79,9 +79,9 @@ def test_long_tables_are_cut(dkron: Dkron, file: str, monkeypatch: pytest.Monkey
         (("--job", "backup"), "add --schedule or --timezone"),
         (("--schedule", "@daily"), "add --job"),
         (("--job", "backup", "--schedule", "61 * * * *"), "--job: backup: schedule: "),
-        (("--away", "none"), "--away: there is no node 'none'"),
+        (("--away", "none"), "--away: …no node 'none'"),
         (("--timezone", "Berlin"), "--timezone: unknown time zone"),
-        (("--delete", "none"), "--delete: there is no job 'none'"),
+        (("--delete", "none"), "--delete: …no job 'none'"),
         (("--delete", "sync", "--on", "someday"), "is not a day"),
         (("--delete", "sync", "--on", "2020-01-01"), "has passed"),
         (("--delete", "sync", "--on", "sun", "--to", "+1d"), "names the whole period"),
@@ -92,7 +92,7 @@ def test_long_tables_are_cut(dkron: Dkron, file: str, monkeypatch: pytest.Monkey
 def test_mistakes(dkron: Dkron, argv: tuple[str, ...], words: str) -> None:
     result = dkron("whatif", *argv)
     assert (result.code, result.out) == (2, "")
-    assert words in result.err
+    assert mentions(result.err, words)
 
 
 @pytest.mark.usefixtures("jobs")

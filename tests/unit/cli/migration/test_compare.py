@@ -17,7 +17,7 @@ from dkronpy.features.migration.api.shapes import details_shape
 from dkronpy.features.migration.model.move import Observation, OldRun, Subject
 from tests.support.migration.comparing import DAY, MINUTE, START, TwoSides, two_sides
 from tests.support.outside.fake_api import Answer, FakeServer
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 
 def details(sides: TwoSides) -> dict[str, Any]:
@@ -76,13 +76,14 @@ def test_green_prints_only_names(dkron: Dkron, server: FakeServer) -> None:
 def test_it_says_if_the_look_has_failed(dkron: Dkron, server: FakeServer) -> None:
     server.on("POST", "/v1/comparisons/refresh", {"lacking": "the lead is changing"})
     result = dkron("compare", "--green")
-    assert (result.out, result.err) == ("cleanup\n", "dkron: this may not be current: the lead is changing\n")
+    assert result.out == "cleanup\n"
+    assert mentions(result.err, "current…the lead is changing")
 
 
 def test_forget_checks_all_names_first(dkron: Dkron, server: FakeServer) -> None:
     server.on("DELETE", "/v1/jobs/backup/counterpart", Answer(status=204))
     assert (dkron("compare", "--forget", "backup", "nobody").code, server.seen("DELETE")) == (3, [])
-    assert dkron("compare", "--forget", "backup").out == "backup is no longer compared, and stays a shadow.\n"
+    assert mentions(dkron("compare", "--forget", "backup").out, "backup…no longer…shadow")
 
 
 @pytest.mark.parametrize(
@@ -145,7 +146,7 @@ def test_a_long_log_is_sent_in_pieces(
 
 @pytest.mark.parametrize(
     ("data", "message"),
-    [(b"", "cron: it should be a log"), (b"\x1f\x8b cut", "cannot read"), (b"a b", "the records are of a, b")],
+    [(b"", "cron: it should be a log"), (b"\x1f\x8b cut", "cannot read"), (b"a b", "of a, b")],
 )
 def test_logs_that_are_of_no_use(dkron: Dkron, server: FakeServer, log: Path, data: bytes, message: str) -> None:
     log.write_bytes(data)

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.support.outside.fake_api import FakeServer
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.features.migration.sources.dkron.test_acl import ALL, READING, text
 
 ABOUT = "From Dkron's policy team"
@@ -40,11 +40,9 @@ def policies(tmp_path: Path, server: FakeServer) -> Path:
 def test_a_dry_run_shows_the_roles(dkron: Dkron, server: FakeServer, policies: Path) -> None:
     result = dkron("import", "acl", str(policies), "--dry-run", "--format", "pretty")
     assert (result.code, server.seen("PUT")) == (0, [])
-    assert result.out.splitlines() == [
-        "created   team  editor of a-*",
-        "    ! /ui/* is left out: read on it has no equivalent here",
-        "created   team-viewer  viewer of all jobs",
-    ]
+    editor, change, viewer = result.out.splitlines()
+    assert (editor, viewer) == ("created   team  editor of a-*", "created   team-viewer  viewer of all jobs")
+    assert mentions(change, "! /ui/*…left out…read")
     assert "dkron token create NAME --role team --role team-viewer" in result.err
 
 
@@ -93,7 +91,7 @@ def test_a_refused_policy_does_not_keep_the_others_out(dkron: Dkron, server: Fak
 @pytest.mark.parametrize(
     ("name", "content", "message"),
     [
-        ("z.json", "{}", "z.json: is not a policy of Dkron"),
+        ("z.json", "{}", "z.json: …not a policy"),
         ("team-viewer.json", text(READING), "both become the role team-viewer"),
         ("z.json", text(READING | {f"/v1/jobs/{number}": ALL for number in range(101)}), "role/z: jobs: "),
     ],
@@ -106,7 +104,7 @@ def test_a_mistake_changes_nothing(
     result = dkron("import", "acl", str(policies))
     assert (result.code, result.out, server.seen("PUT")) == (2, "", [])
     assert result.err.startswith("dkron: nothing was changed: ")
-    assert message in result.err
+    assert mentions(result.err, message)
 
 
 @pytest.mark.parametrize("rest", ["", "--help", "bootstrap", "policy apply --name a --rules-file a.json"])

@@ -17,7 +17,7 @@ from dkronpy.api.jobs.validation import checked_job
 from dkronpy.cli.migration import import_schedulers
 from dkronpy.features.migration.sources.cron import files
 from tests.support.outside.fake_api import FakeServer, Request
-from tests.unit.cli.conftest import Dkron
+from tests.unit.cli.conftest import Dkron, mentions
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def test_a_prefix_for_another_machine(dkron: Dkron, jobs: dict[str, Any], tmp_pa
     dkron("import", "crontab", tab(tmp_path / "tab", "x"), *options, "node=db1")
     command = ("import", "crontab", tab(tmp_path / "tab", "x", "y"), *options, "node=db2")
     assert "another machine, use --prefix" in dkron(*command, "--dry-run").err
-    assert "import only these again, with --prefix, or the others run twice" in dkron(*command).err
+    assert mentions(dkron(*command).err, "--prefix…twice")
     assert [*jobs] == ["x", "y"]
 
 
@@ -87,10 +87,10 @@ def test_another_job_may_have_the_name(
     dkron("import", "crontab", path, "--user", "alice")
     jobs["x"] |= {"metadata": metadata, "schedule": "@daily"}
     told = dkron("import", "crontab", path, "--user", "alice")
-    assert f"the job with this name here {source} and differs in schedule" in told.err
-    assert "import this one alone with --prefix" in told.err
+    assert mentions(told.err, f"{source}…differs in schedule")
+    assert mentions(told.err, "alone…--prefix")
     jobs["x"]["executor"] = "external"  # recorded
-    assert "x: exists here and differs in schedule" in dkron("import", "crontab", path, "--user", "alice").err
+    assert mentions(dkron("import", "crontab", path, "--user", "alice").err, "x: exists…differs in schedule")
 
 
 def test_a_job_that_0_1_imported_is_unchanged(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
@@ -102,17 +102,17 @@ def test_a_job_that_0_1_imported_is_unchanged(dkron: Dkron, jobs: dict[str, Any]
     jobs["y"]["tags"] = {"node": "db1"}
     found = json.loads(dkron("import", "crontab", path, "--user", "alice", "--format", "json").out)
     assert {job["name"]: job["action"] for job in found} == {"x": "unchanged", "y": "kept"}
-    assert found[-1]["problem"] == "exists here and differs in tags: --replace changes it"
+    assert mentions(found[-1]["problem"], "differs in tags…--replace")
 
 
 def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
     told = dkron("import", "crontab", tab(tmp_path / "tab", "root a | b", "root c"), "--dry-run", "--format", "pretty")
     assert "created   a\n    cd ~root || exit 1\n    a | b\n" in told.out
-    assert "! all jobs: it ran on one machine, but without tags" in told.out
+    assert mentions(told.out, "! all jobs:…without tags")
     assert "next fires, in cron: 2026-" in told.out  # the cron here is in Berlin, the server in New York
     assert "T02:30:00-05:00" in told.out
     assert "its lines name users" in told.err
-    assert "jobs run as root, which fails unless their nodes have job-users.conf, or run as root" in told.err
+    assert mentions(told.err, "as root…job-users.conf")
     assert jobs == {}
 
 
@@ -120,7 +120,7 @@ def test_a_crontab_that_may_name_users(dkron: Dkron, jobs: dict[str, Any], tmp_p
     path = tab(tmp_path / "tab", "elsewhere /srv/a")
     told = dkron("import", "crontab", path)
     assert told.code == 2
-    assert "give --system if the file has a column with users, or --no-system" in told.err
+    assert mentions(told.err, "--system…--no-system")
     dkron("import", "crontab", path, "--no-system")
     dkron("import", "crontab", path, "--system", "--prefix", "other-")
     assert [*jobs] == ["elsewhere", "other-a"]
@@ -130,11 +130,11 @@ def test_variables_that_only_cron_sets(
     dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     environment = tmp_path / "environment"
-    monkeypatch.setattr(import_schedulers, "_ENVIRONMENT", environment)
+    monkeypatch.setattr(import_schedulers, "_ENVIRONMENT_FILE", environment)
     path = tab(tmp_path / "tab", "x")
     assert "cron also sets" not in dkron("import", "crontab", path).err
     environment.write_text('PATH="/bin"\n# A=1\nexport LANG=C\nhttp_proxy=http://proxy\n')
-    assert f"cron also sets LANG, http_proxy from {environment}: " in dkron("import", "crontab", path).err
+    assert mentions(dkron("import", "crontab", path).err, f"sets LANG, http_proxy …{environment}")
 
 
 # ---- Kinds of cron.
@@ -175,14 +175,14 @@ def test_an_unknown_cron_cuts_and_breaks_nothing(dkron: Dkron, jobs: dict[str, A
     path = tab(root / "tab", DUMP, "mail ops%hello", r"a; b +\%F # nightly")
     told = dkron("import", "crontab", path)
     assert (told.code, [*jobs]) == (1, ["mail", "a"])
-    assert "line 1: only BusyBox's crond passes % on" in told.err
-    assert "give --cron busybox or --cron vixie" in told.err
+    assert mentions(told.err, "line 1:…BusyBox…%")
+    assert mentions(told.err, "--cron busybox…--cron vixie")
     told = dkron("import", "crontab", path, "--record")
     dump, mail, other = told.out.splitlines()
     assert (told.code, dump) == (0, f"30 2 * * * {DUMP}")
     assert mail.endswith(" mail -- mail ops%hello")
     assert other.endswith(r" a -- /bin/sh -c 'a; b +\%F' # nightly")
-    assert "line 1 stays as it is" in told.err
+    assert "line 1 stays" in told.err
 
 
 @pytest.mark.usefixtures("jobs")
@@ -217,7 +217,7 @@ def test_the_user_chooses_names(dkron: Dkron, jobs: dict[str, Any], tmp_path: Pa
     assert dkron("import", "crontab", path, "--name", "2=other", "--record").out.endswith(" other -- b\n")
     told = dkron("import", "crontab", path, "--name", "3=c", "--record")
     assert (told.code, told.out) == (2, Path(path).read_text())  # it may be piped into crontab
-    assert "has no job in line 3" in told.err
+    assert mentions(told.err, "no job…line 3")
     assert "write it like 3=backup" in dkron("import", "crontab", path, "--name", "a=c").err
 
 

@@ -21,7 +21,7 @@ def move(name: str, side: str, **fields: Any) -> dict[str, Any]:
 
 @pytest.fixture(autouse=True)
 def jobs(server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(switches, "_POLL", 0)
+    monkeypatch.setattr(switches, "_POLL_INTERVAL_SECONDS", 0)
     parents = {"a": "", "b": "a", "c": ""}
     server.on("GET", "/v1/jobs", [{"name": name, "parent_job": of, "depends_on": None} for name, of in parents.items()])
     server.on("POST", "/v1/jobs/a/take", move("a", "taking"))
