@@ -1,10 +1,11 @@
-"""Tells people about failing jobs and about faults of the cluster.
+"""Notifies users of failing jobs and of faults of the cluster. A failed run takes this route on the leader:
 
-When a run fails, the planner tells `routing/observer.py`, which notes an outage in the job's state and on the agenda
-(`state/agenda.py`). `routing/batch.py` begins a round with everything that is due, `routing/blocked.py` adds the jobs
-that wait for a broken one, and `routing/review.py` decides who is told what. If the leader dies before the cursor ends
-the round, the next one repeats it. `state/outbox.py` makes the notifications, and holds them back for quiet times,
-limits and common causes. Once one is committed, `notifier.py` sends it: `messages/gathering.py` reads the current
-facts, `messages/writing.py` writes the text, and the channel's module in `messages/transports/` delivers it. The outbox
-records the result, and gives what can't be delivered to the default channels. `api/explain_told.py` later derives from
-these records who was told, and why the others were not. Faults of the cluster enter this route from `watchdog/`."""
+1. `routing/observer.py` records an *outage* in the job's state, and marks the job as pending (`state/agenda.py`).
+2. `routing/batch.py` starts a batch with all pending jobs. `routing/blocked.py` adds the jobs that wait for a broken
+   job, and `routing/review.py` decides who is notified. If the leader dies meanwhile, the next one repeats the batch.
+3. `state/outbox.py` creates the notifications, and delays them for quiet hours, rate limits and common causes.
+4. `notifier.py` sends each committed notification: `messages/gathering.py` reads the current facts,
+   `messages/writing.py` writes the text, and the channel's module in `messages/transports/` delivers it.
+5. The outbox records the result, and forwards undeliverable messages to the default channels.
+
+`watchdog/` adds the faults of the cluster. `api/explain_told.py` later explains who was notified, and who was not."""

@@ -1,4 +1,4 @@
-"""Connects alerts to a server."""
+"""Builds the parts of the alerts feature, and registers their routes, tasks and health checks with the server."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class AlertsFeature(Feature):
         self.active_silences = SilenceCache(mirror, host.local_now)
         self.alarms = Alarms(catalog.store, mirror, host.now)
         self.report_receivers: Callable[[Settings, Job], Iterable[str]] = lambda _settings, _job: ()
-        """Returns who hears of each run of a job without a channel. The reports set it."""
+        """Returns the receivers of a job's per-execution reports, which use no channel. `ReportsFeature` sets this."""
         gatherer = Gatherer(
             mirror,
             host.history,
@@ -56,8 +56,8 @@ class AlertsFeature(Feature):
         self.messenger = Messenger(
             host.settings, gatherer, mirror.table(CHANNELS), self.channels.opened, host.local_now
         )
-        inquiry = Inquiry(name, host.nodes, host.report, partial(fault_lane.ask, host.dialer, name, host.rpc_keys))
-        self._watchdog = Watchdog(host, inquiry, self.alarms, self.messenger.attempt)
+        poller = Inquiry(name, host.nodes, host.report, partial(fault_lane.ask, host.dialer, name, host.rpc_keys))
+        self._watchdog = Watchdog(host, poller, self.alarms, self.messenger.attempt)
         host.metrics.registry.register(AlertGauges(host.leading, mirror, host.nodes, host.local_now))
 
         self.api_hooks = [AlertHooks(mirror, self.active_silences)]

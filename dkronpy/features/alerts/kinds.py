@@ -1,4 +1,5 @@
-"""The records that alerts keep in the store."""
+"""Declares the kinds of records that alerts keep in the store. Each declaration also says whether a standby cluster
+copies the records, and what happens to them when a job or channel that they name is deleted."""
 
 from __future__ import annotations
 
@@ -26,8 +27,8 @@ def channels_of(silence: Silence) -> tuple[str, ...]:
     return () if any("*" in name or name == OWNER for name in silence.channels) else silence.channels
 
 
-def _audited(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValues]:
-    """The explanation of who was told finds the end of a silence by its id in the audit log."""
+def _audit_fields(id: str, silence: Silence) -> tuple[ObjectKind, str, FieldValues]:
+    """Describe a deleted silence for the audit log. The API later finds the end of a silence there by its id."""
     return ObjectKind.SILENCE, silence.job, {"id": id}
 
 
@@ -37,16 +38,16 @@ CHANNELS: Final = Named(
     replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.REFUSED),
 )
 NOTIFICATIONS: Final = Named("notifications", Notification, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT))
-"""A message to one channel, and whether it was sent. Ids sort by the time when they were made."""
+"""Each record is a message to one channel, with its delivery status. The ids sort by creation time."""
 SILENCES: Final = Named(
     "silences",
     Silence,
-    replace(SHARED, job=DeletedWithLast(jobs_of, _audited), channel=DeletedWithLast(channels_of, _audited)),
+    replace(SHARED, job=DeletedWithLast(jobs_of, _audit_fields), channel=DeletedWithLast(channels_of, _audit_fields)),
 )
 """The leader deletes the silences that have ended."""
 ALARMS: Final = Quoted("alarms", Alarm, replace(LOCAL, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER))
 ABSENCES: Final = Quoted("absences", Absences, LOCAL)
-"""Release 0.3.0 has left these records. They are not used."""
+"""These records are unused, but the stores and backups of release 0.3.0 contain them."""
 GROWTH: Final = Single("growth", Growth, LOCAL)
 
 KINDS: Final = (CHANNELS, NOTIFICATIONS, SILENCES, ALARMS, ABSENCES, GROWTH)

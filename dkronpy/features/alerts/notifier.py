@@ -1,18 +1,20 @@
-"""Sends notifications while this server leads: one at a time for each receiver and team, so that neither a slow
-receiver nor another team's many messages delay one.
+"""Sends the stored notifications while this server is the leader. Each pair of receiver and team has its own queue, so
+neither a slow receiver nor another team's many messages delay a notification.
 
-A notification is only sent once it is committed, and its result is committed, too. So if the leader dies, the next one
-sends it, and at most the one that was on its way arrives twice."""
+A notification is only sent after it is committed to the store, and the result is committed too. If the leader dies, the
+next leader continues, and only a notification that was being sent can arrive twice."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
 from msgspec.structs import replace
 
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import Delivery, in_order
 from dkronpy.util.tasks import needed
@@ -20,14 +22,12 @@ from dkronpy.util.tasks import needed
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 1.0
-"""Seconds between two looks at the clock."""
 
 Send: TypeAlias = Callable[[str, Notification], Coroutine[Any, Any, Delivery]]
 
 
 class Notifier:
-    """`send` delivers a notification. `report` gets the result of each attempt, and `may_send` says whether a
-    notification may be sent now."""
+    """Calls `send` for each due notification that `may_send` allows, and passes the result to `report`."""
 
     def __init__(
         self,
@@ -36,19 +36,19 @@ class Notifier:
         report: Callable[[Delivery], None],
         *,
         may_send: Callable[[Notification], bool],
-        now: Callable[[], int],
+        now: Callable[[], TimeNs],
     ) -> None:
         self._send = send
         self._report = report
         self._may_send = may_send
         self._now = now
         self._waiting: dict[str, Notification] = {}
-        self._busy: set[tuple[str, str, str]] = set()
+        self._busy_queues: set[tuple[str, str, str]] = set()
         self._wake = asyncio.Event()
         self.committed(notifications)
 
     def committed(self, notifications: Mapping[str, Notification | None]) -> None:
-        """Take notifications as they are in the store now."""
+        """Apply notifications that were committed to the store. None stands for a deleted notification."""
         for id, notification in notifications.items():
             if notification is None or notification.ended:
                 self._waiting.pop(id, None)
@@ -63,24 +63,22 @@ class Notifier:
                 self._wake.clear()
                 allowed = {id: waiting for id, waiting in self._waiting.items() if self._may_send(waiting)}
                 for id, notification in in_order(allowed, self._now()):
-                    if _queue_of(notification) not in self._busy:
-                        self._busy.add(_queue_of(notification))
-                        del self._waiting[id]  # until its result is committed
+                    if _queue_key(notification) not in self._busy_queues:
+                        self._busy_queues.add(_queue_key(notification))
+                        del self._waiting[id]  # a failed attempt returns through `update`
                         needed(group, self._deliver(id, notification), f"notification {id}", asked=lambda: True)
-                try:
+                with suppress(TimeoutError):
                     async with asyncio.timeout(INTERVAL):
                         await self._wake.wait()
-                except TimeoutError:
-                    pass
 
     async def _deliver(self, id: str, notification: Notification) -> None:
         delivery = await self._send(id, notification)
         if delivery.error:
             log.warning("can't notify %s: %s", notification.channel, delivery.error, extra={"notification": id})
-        self._busy.discard(_queue_of(notification))
+        self._busy_queues.discard(_queue_key(notification))
         self._wake.set()
         self._report(replace(delivery, at=self._now()))
 
 
-def _queue_of(notification: Notification) -> tuple[str, str, str]:
+def _queue_key(notification: Notification) -> tuple[str, str, str]:
     return notification.channel, notification.address, notification.team

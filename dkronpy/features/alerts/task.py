@@ -1,4 +1,5 @@
-"""The alerts' task in a term: it observes the board, follows the alerts' records, and sends the notifications."""
+"""Runs the alerts while this server is the leader: attaches them to the planner, keeps them up to date with the store,
+and sends the notifications that the leader commits."""
 
 from __future__ import annotations
 
@@ -16,11 +17,11 @@ from dkronpy.features.alerts.state.alerts import Alerts
 from dkronpy.features.alerts.state.outbox import Delivery, Outbox
 from dkronpy.storage.catalog.mirror import Change
 
-_FOLLOWED: Final = frozenset({"roles", CHANNELS.name, ALARMS.name, SILENCES.name})
+_WATCHED_KINDS: Final = frozenset({"roles", CHANNELS.name, ALARMS.name, SILENCES.name})
 
 
 class AlertTask(TermTask):
-    """`send` sends a notification, or returns why it can't."""
+    """The alerts' task for one term, which is the time during which a server leads without interruption."""
 
     def __init__(self, send: Send, term: Term) -> None:
         resources, mirror = term.resources, term.resources.mirror
@@ -39,17 +40,17 @@ class AlertTask(TermTask):
             after=resources.settings().notify_after,
         )
         term.board.observer = AlertObserver(self._alerts)
-        self._notifier = Notifier(
-            outbox.notifications, send, self._delivered, may_send=self._may_send, now=resources.now
+        self._send_queue = Notifier(
+            outbox.notifications, send, self._record_delivery, may_send=self._may_send, now=resources.now
         )
 
     async def run(self) -> None:
-        await self._notifier.run()
+        await self._send_queue.run()
 
     def changed(self, changes: Sequence[Change]) -> None:
         alerts, now = self._alerts, self._term.board.now
         for change in changes:
-            if change.kind not in _FOLLOWED:
+            if change.kind not in _WATCHED_KINDS:
                 continue
             name, new = change.name, change.new
             if change.kind == "roles":
@@ -65,7 +66,7 @@ class AlertTask(TermTask):
 
     def committed(self, step: Step) -> None:
         notifications: dict[str, Notification | None] = step.written(NOTIFICATIONS.name)
-        self._notifier.committed(notifications)
+        self._send_queue.committed(notifications)
         for notification in notifications.values():
             if notification is not None and notification.ended:
                 self._term.resources.metrics.notified("sent" if notification.sent else "given_up")
@@ -75,7 +76,7 @@ class AlertTask(TermTask):
         silenced = self._alerts.agenda.holds_back(notification, resources.now())
         return resources.holds_lease() and not self._term.board.on_trial and not silenced
 
-    def _delivered(self, delivery: Delivery) -> None:
-        """Record that a notification was sent, or why not."""
+    def _record_delivery(self, delivery: Delivery) -> None:
+        """Queue the result of an attempt, and wake the leader so that it commits the result."""
         self._alerts.outbox.deliveries.append(delivery)
         self._term.wake()

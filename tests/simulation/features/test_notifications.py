@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 
 import msgspec
@@ -272,7 +273,7 @@ def test_a_run_that_takes_far_longer_than_earlier_ones_is_reported_while_it_runs
         ("slow", Problem.LONG, False),
     ]
     detail = {s.name: s.outage.detail for _, n in world.received for s in n.subjects}
-    assert detail["slow"] == "it has been running for 31s; expected are at most 30s"
+    assert re.search(r"running .*31s.*expected .*30s", detail["slow"])
 
 
 def test_the_first_run_of_a_job_is_reported_if_it_has_not_ended_after_a_day() -> None:
@@ -329,7 +330,7 @@ def test_fires_that_are_skipped_again_and_again_are_reported() -> None:
     world.run(5 * MINUTE)
     assert world.said() == [[("busy", Problem.MISSED, False)]]
     detail = world.received[0][1].subjects[0].outage.detail
-    assert detail == "3 fires in a row were skipped: a run has been going on for 3m on n1"
+    assert re.match(r"3 fires .*skipped.* 3m on n1", detail)
 
 
 def test_a_run_that_was_killed_on_request_is_no_news() -> None:

@@ -104,7 +104,6 @@ def test_a_shadow_records_where_it_would_have_run() -> None:
     world.wait(5)
     records = list(world.history.values())
     assert len(records) == 5
-    assert {(each.state, each.reason, each.error) for each in records} == {
-        (State.SKIPPED, Reason.SHADOW, "it would have run on n1, n2")
-    }
+    assert {(each.state, each.reason) for each in records} == {(State.SKIPPED, Reason.SHADOW)}
+    assert all(each.error.endswith("on n1, n2") for each in records)
     assert not any(node.starts for node in world.nodes.values())

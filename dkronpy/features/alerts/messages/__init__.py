@@ -1,3 +1,3 @@
-"""Writes messages about jobs and the cluster, and delivers them to channels."""
+"""Turns notifications about jobs and the cluster into messages, and delivers them by mail, chat or pager."""
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""The facts from which a message is written."""
+"""Defines the input from which an alert message is written. `gathering.py` collects it just before sending.
+
+A notification has one *subject* for each job or cluster alarm that it is about."""
 
 from __future__ import annotations
 
@@ -11,16 +13,17 @@ from dkronpy.core.model.faults import HealthCheck, HealthChecks
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import Occasion, Problem
 from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Notification, Subject
 
 
 class Success(msgspec.Struct, frozen=True):
-    """The newest execution that succeeded before an outage. Times in ns."""
+    """The newest execution that succeeded before an outage. `decided` is when the leader decided to start it."""
 
-    decided: int
+    decided: TimeNs
     node: str
-    started: int
-    finished: int
+    started: TimeNs
+    finished: TimeNs
 
 
 class JobChange(msgspec.Struct, frozen=True):
@@ -31,7 +34,7 @@ class JobChange(msgspec.Struct, frozen=True):
 
 
 class Presence(Enum):
-    """What has become of the node that was away."""
+    """The current status of a node whose absence caused an outage."""
 
     AWAY = auto()
     DRAINED = auto()
@@ -40,7 +43,7 @@ class Presence(Enum):
 
 
 class JobFacts(msgspec.Struct, frozen=True):
-    """What is known about one subject. Everything but the subject may be missing."""
+    """The data about one job or alarm in a message. Every field but `subject` may be missing."""
 
     subject: Subject
     job: Job | None = None
@@ -50,29 +53,25 @@ class JobFacts(msgspec.Struct, frozen=True):
     """The last lines that the first failed execution wrote."""
     success: Success | None = None
     changes: tuple[JobChange, ...] | None = None
-    """The edits since that success, oldest first; None: unknown."""
-    next: int | None = None
-    """The next fire (ns)."""
+    """The job's edits since its last success, oldest first. None means that they are unknown."""
+    next: TimeNs | None = None
     detailed: bool = False
     """Whether the output and the changes were gathered."""
-    interval: int = 0
-    """The time (ns) between the next two fires."""
+    interval: DurationNs = 0
+    """The time between the job's next two scheduled runs."""
     presence: Presence = Presence.UNKNOWN
-    """Of the outage's node."""
     relapsed: bool = False
-    """Whether the trouble had ended, but the job is broken again by now."""
+    """Whether the notification reports a recovery, but the job has failed again since."""
     blocked: tuple[str, ...] = ()
-    """The jobs that don't run because of this one, the nearest first."""
+    """The dependent jobs that wait for this job, direct children first."""
     taken_by: str | None = None
-    """Who has taken the failure; None if nobody has."""
     take_url: str = ""
-    """A signed link that takes the failure."""
     error_line: str = ""
     """The line of the first failed execution's output that says why it failed."""
     retry_cancelled: bool = False
-    """Whether `run` has an attempt in place of its retry, which never started or was replaced by a newer run."""
+    """Whether a retry never started or was replaced by a newer run. `run` then holds the attempt before it."""
     check: HealthCheck | None = None
-    """For an alarm: the health check that has the words for its end."""
+    """The health check behind an alarm. It provides the text for the alarm's end."""
 
     def with_check(self, checks: HealthChecks) -> JobFacts:
         if self.subject.outage.of_job:
@@ -81,49 +80,47 @@ class JobFacts(msgspec.Struct, frozen=True):
 
     @property
     def failed(self) -> tuple[Execution, ...]:
-        """The executions that did not succeed. Those that failed by themselves come before those that lost their
-        node."""
+        """The executions that did not succeed. Lost and missed executions come last."""
         failures = (execution for execution in self.run if not execution.success)
         return tuple(sorted(failures, key=lambda execution: execution.state in (State.LOST, State.MISSED)))
 
     @property
     def broken(self) -> bool:
-        """Whether it is about a job that does not work, or that flaps."""
+        """Whether the subject is a job that does not work or that keeps failing and recovering."""
         subject = self.subject
         return subject.outage.of_job and subject.outage.problem is not Problem.UNUSUAL and not subject.ended
 
     @property
     def urgent(self) -> bool:
-        """Whether it is worth waking people."""
+        """Whether the subject is an urgent job that is broken, and the message isn't just an acknowledgement."""
         return self.subject.urgent and self.broken and self.subject.occasion is not Occasion.TAKEN
 
     @property
     def may_be_taken(self) -> bool:
-        """Whether the job needs somebody, and has nobody."""
         return self.broken and self.job is not None and self.taken_by is None
 
 
 class Facts(msgspec.Struct, frozen=True):
-    """`jobs` has one entry per subject."""
+    """The data for one whole message: the stored notification, and the current state of its subjects."""
 
     notification: Notification
     jobs: tuple[JobFacts, ...]
-    now: int
+    now: TimeNs
     public_url: str = ""
     complete: bool = True
     """Whether the history and the store answered."""
 
     @property
     def alone(self) -> JobFacts | None:
-        """The only subject; None if there are several."""
+        """The message's only subject, or None if it has several."""
         return self.jobs[0] if len(self.jobs) == 1 and not self.notification.more else None
 
     @property
     def reassures(self) -> bool:
-        """Whether the message only says that trouble is over, and has no failure that is new to the receiver."""
-        return not self.notification.more and all(map(self._is_settled, self.jobs))
+        """Whether the message only reports recoveries, and no failure that is new to the receiver."""
+        return not self.notification.more and all(map(self._is_plain_recovery, self.jobs))
 
-    def _is_settled(self, job: JobFacts) -> bool:
+    def _is_plain_recovery(self, job: JobFacts) -> bool:
         subject = job.subject
         if not subject.ended or job.relapsed or subject.instead_of or subject.occasion is Occasion.CLOSED:
             return False
@@ -137,22 +134,22 @@ class Facts(msgspec.Struct, frozen=True):
         return Occasion.REMINDER if self.notification.reminder and occasion is Occasion.NEWS else occasion
 
     def is_known(self, job: JobFacts) -> bool:
-        """Whether an earlier message has told the receiver of an outage that has ended."""
+        """Return whether the outage has ended, and an earlier message has notified the receiver of it."""
         outage = job.subject.outage
         return outage.ended > 0 and (outage.recovery_due > 0 or not self.occasion(job).is_first)
 
 
 def topic(notification: Notification) -> str:
-    """Return what all subjects have in common: the job, the fault, the node or the cause. Empty if there is nothing."""
+    """Return the job, alarm, node or cause that all subjects share, or "". Mails are threaded by this topic."""
     subjects = notification.subjects
     if len(subjects) == 1 and not notification.more:
         return subjects[0].key
-    if node := _common([subject.outage.node for subject in subjects]):
+    if node := _shared_value([subject.outage.node for subject in subjects]):
         return f"node {node}"
-    cause = _common([subject.outage.cause for subject in subjects])
+    cause = _shared_value([subject.outage.cause for subject in subjects])
     return cause and f"cause {cause}"
 
 
-def _common(texts: Sequence[str]) -> str:
-    """Return the text if all are the same; else an empty one."""
+def _shared_value(texts: Sequence[str]) -> str:
+    """Return the text if all `texts` are equal, and "" otherwise."""
     return texts[0] if len(set(texts)) == 1 else ""

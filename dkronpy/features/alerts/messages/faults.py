@@ -1,4 +1,4 @@
-"""Writes about faults of the cluster, and about their end."""
+"""Writes the part of a message that reports an alarm (a fault of the cluster, such as a full disk) or its end."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from dkronpy.features.alerts.model.notification import title_of
 
 
 class Unrepaired(StrEnum):
-    """The last text of an alarm that ends because its node is gone."""
+    """Templates for the closing text of an alarm that ends because its node is gone, not because it was repaired."""
 
     REMOVED = "{of} is no longer a member of the cluster."
     DRAINED = "{of} is drained, so the cluster no longer waits for it."
@@ -24,59 +24,60 @@ class Unrepaired(StrEnum):
 
 
 def end_text(template: str, alarm: str) -> str:
-    """Return a text for the end of the alarm with this name."""
+    """Fill in the closing text of an alarm. For the alarm `disk/n1`, `{name}` is `disk/n1` and `{of}` is `n1`."""
     return template.format(name=alarm, of=alarm.partition("/")[2] or "each of these nodes")
 
 
 def fault_title(fault: JobFacts) -> str:
-    """Return what holds now, in a few words."""
+    """Return the current state of the alarm in a few words."""
     name, outage = fault.subject.name, fault.subject.outage
-    if _is_back(fault):
+    if _is_node_back(fault):
         return f"{outage.node} was gone, but is back"
     if not _is_repaired(fault):
         return title_of(outage.title, outage.detail).rstrip(".") or name
     if fault.presence is Presence.AWAY:
         return f"{outage.node} was back, but is away again"
-    check = _check_of(fault)
+    check = _find_check(fault)
     repaired = check.repaired_of.get(name.partition("/")[2], check.repaired)
     return end_text(repaired, name) if "/" in name else sentence(end_text(repaired, name)).rstrip(".")
 
 
 def is_well(fault: JobFacts) -> bool:
-    """Return whether nothing is wrong now."""
+    """Return whether the alarm needs no attention: it has ended, its node is back, or it is a test."""
     outage = fault.subject.outage
     over = outage.ended > 0 and fault.presence is not Presence.AWAY
-    return over or _is_back(fault) or outage.problem is Problem.TEST
+    return over or _is_node_back(fault) or outage.problem is Problem.TEST
 
 
 def fault_details(facts: Facts, fault: JobFacts, title: str = "") -> Section:
-    """Return what follows the fault's title. The text of an alarm already says what to do."""
-    outage, show = fault.subject.outage, clock(None, facts.now)
+    """Return the section below the fault's title. It adds no advice, because an alarm's text includes that."""
+    outage, format_time = fault.subject.outage, clock(None, facts.now)
     if outage.ended:
         rows = (
             ("Alarm", fault.subject.name),
-            ("From", show(outage.since)),
-            ("To", f"{show(outage.ended)}, {span(outage.ended - outage.since)} later"),
+            ("From", format_time(outage.since)),
+            ("To", f"{format_time(outage.ended)}, {span(outage.ended - outage.since)} later"),
         )
         return Section(title, NOTHING_TO_DO if facts.reassures and _is_repaired(fault) else "", rows)
-    since = f"{show(outage.since)}, {span(facts.now - outage.since)} ago"
-    if _is_back(fault):
+    since = f"{format_time(outage.since)}, {span(facts.now - outage.since)} ago"
+    if _is_node_back(fault):
         return Section(title, "The alarm ends if the node stays.", (("Went away", since),))
     text = outage.detail[len(title_of(outage.title, outage.detail)) :].lstrip()
     return Section(title, text, (("Since", since),) if facts.now - outage.since > SECOND else ())
 
 
-def _is_back(fault: JobFacts) -> bool:
-    """Return whether the alarm's node is back. The alarm only ends a little later."""
+def _is_node_back(fault: JobFacts) -> bool:
+    """Return whether the alarm's node is back although the alarm is still open. Alarms end with a delay."""
     return fault.presence is Presence.BACK and not fault.subject.ended
 
 
 def _is_repaired(fault: JobFacts) -> bool:
     name, outage = fault.subject.name, fault.subject.outage
-    other_ends = (*Unrepaired, *_check_of(fault).other_ends)
+    # The record has no field that says why the alarm ended, so its closing text is compared with the templates.
+    other_ends = (*Unrepaired, *_find_check(fault).other_ends)
     return outage.ended > 0 and all(outage.detail != end_text(end, name) for end in other_ends)
 
 
-def _check_of(fault: JobFacts) -> HealthCheck:
-    """Another release may have raised an alarm for which this one has no check."""
+def _find_check(fault: JobFacts) -> HealthCheck:
+    """Return the alarm's health check, or a default if another release has raised an alarm that is unknown here."""
     return fault.check or HealthCheck(name=fault.subject.name)

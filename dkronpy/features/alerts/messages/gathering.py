@@ -1,10 +1,13 @@
-"""Gathers what holds when a message is sent. That may be hours after its notification was made."""
+"""Collects the current state of the jobs and alarms in a notification (its *subjects*), for `messenger.py`.
+
+A notification may be sent hours after it was created, so its message is written from fresh data."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, cast
 
@@ -20,6 +23,7 @@ from dkronpy.core.model.runs.explanation import REPLACED, ending_signal
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import ALARMS, NOTIFICATIONS, SILENCES
 from dkronpy.features.alerts.messages.facts import Facts, JobChange, JobFacts, Presence, Success
 from dkronpy.features.alerts.messages.message import last_lines
@@ -33,59 +37,60 @@ from dkronpy.util.plain_text import one_line
 
 log = logging.getLogger(__name__)
 
-# ---- What has become of a subject, according to this server's memory.
+# ---- Facts from the mirror, which is this server's in-memory copy of the store.
 
 
 def current(subject: Subject, mirror: Mirror, members: Iterable[Member], silences: ActiveSilences) -> JobFacts:
-    """Return the subject as it is now, with its job, its node, and who has taken it."""
+    """Return the subject's current state, with its job, its node's status, and who has acknowledged the failure."""
     if not subject.outage.of_job:
-        return JobFacts(_current_alarm(subject, mirror), presence=_presence(subject, None, mirror, members))
+        return JobFacts(_refresh_alarm(subject, mirror), presence=_node_presence(subject, None, mirror, members))
     stored, state = mirror.jobs.get(subject.name), mirror.states.get(subject.name)
     job = None if stored is None else stored.value
     relapsed = False
     if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
         if not subject.ended:
-            subject = _current_job(subject, newest, state.value)
+            subject = _refresh_job(subject, newest, state.value)
         elif subject.occasion is not Occasion.CLOSED:
             relapsed = newest.is_broken()
     elif state is not None and subject.trend is None and not subject.ended:
-        subject = _forgotten(subject, state.value)
-    taker = silences.taker(subject.name)
-    taken_by = None if taker is None else taker.by
+        subject = _end_if_succeeded(subject, state.value)
+    acknowledgement = silences.taker(subject.name)
+    taken_by = None if acknowledgement is None else acknowledgement.by
     return JobFacts(
         subject,
         job,
-        presence=_presence(subject, job, mirror, members),
+        presence=_node_presence(subject, job, mirror, members),
         relapsed=relapsed,
         taken_by=subject.by if subject.occasion is Occasion.TAKEN else taken_by,
     )
 
 
-def _forgotten(subject: Subject, state: JobState) -> Subject:
-    """End the trouble of a job that has succeeded since it was disabled, which has left no outage in its state."""
+def _end_if_succeeded(subject: Subject, state: JobState) -> Subject:
+    """Mark the subject as ended if its job has succeeded since. The job's state has no outage that would show this,
+    because disabling a job deletes its outage."""
     outage, flapping, ended = subject.outage, subject.flapping, state.last_success or 0
     if ended <= max(outage.since, outage.noticed):
         return subject
     return replace(subject, outage=replace(outage, ended=ended), flapping=flapping and replace(flapping, ended=ended))
 
 
-def _current_job(subject: Subject, newest: Outage, state: JobState) -> Subject:
-    """Bring a subject whose trouble had not ended up to date. `newest` is the job's newest outage."""
+def _refresh_job(subject: Subject, newest: Outage, state: JobState) -> Subject:
+    """Update a subject whose outage was open when the notification was created. `newest` is the latest outage."""
     outage, flapping = subject.outage, subject.flapping
     if newest.since < outage.since:
         return subject
-    if newest.problem is Problem.UNUSUAL and outage.problem is not Problem.UNUSUAL:  # so a run has succeeded
+    if newest.problem is Problem.UNUSUAL and outage.problem is not Problem.UNUSUAL:  # unusual runs succeed
         newest = replace(outage, ended=outage.ended or newest.since)
     if flapping is not None and state.flapping is not None and state.flapping.since == flapping.since:
         flapping = state.flapping
     elif flapping is not None:
         flapping = replace(flapping, ended=newest.ended)
-    # The state says whether anybody has heard of the outage, the subject whether this receiver has.
+    # The subject keeps its own `recovery_due`, which says whether this particular receiver knew of the outage.
     return replace(subject, outage=replace(newest, recovery_due=outage.recovery_due), flapping=flapping)
 
 
-def _current_alarm(subject: Subject, mirror: Mirror) -> Subject:
-    """Bring the subject about an alarm up to date. Once the alarm is deleted, a notification says when it ended."""
+def _refresh_alarm(subject: Subject, mirror: Mirror) -> Subject:
+    """Update a subject that is an alarm. If the alarm is deleted, a later notification has the time of its end."""
     outage = subject.outage
     if outage.ended or outage.problem is not Problem.FAULT:
         return subject
@@ -100,7 +105,7 @@ def _current_alarm(subject: Subject, mirror: Mirror) -> Subject:
     return replace(subject, outage=next(ends, outage))
 
 
-def _presence(subject: Subject, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> Presence:
+def _node_presence(subject: Subject, job: Job | None, mirror: Mirror, members: Iterable[Member]) -> Presence:
     name = subject.outage.node
     if name in mirror.drains:
         return Presence.DRAINED
@@ -110,78 +115,69 @@ def _presence(subject: Subject, job: Job | None, mirror: Mirror, members: Iterab
     return Presence.BACK if member.alive else Presence.AWAY
 
 
-def _blocked(name: str, mirror: Mirror) -> tuple[str, ...]:
-    """Return the jobs that would run if this one worked, the nearest first."""
-    below = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
-    return tuple(job.name for job in below if not (job.disabled or job.shadow) and name in blockers(mirror, job))
+def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
+    """Return the dependent jobs that would run if the job `name` worked, direct children first."""
+    dependents = (stored.value for child in descendants(mirror, name) if (stored := mirror.jobs.get(child)) is not None)
+    return tuple(job.name for job in dependents if not (job.disabled or job.shadow) and name in blockers(mirror, job))
 
 
-# ---- Adds what the history and the store know.
+# ---- Facts that must be read from the run history and the store.
 
 DETAILED: Final = 3
-"""How many jobs a message describes in full."""
 PATIENCE: Final = 10.0
-"""Seconds to wait for the history, and for the store. Then the message is written without them."""
-_READS: Final = 20
-"""How often to read an output whose end is missing."""
-_NEVER_RAN: Final = frozenset({State.SKIPPED, State.MISSED})
+"""How long to wait for the history, and again for the store. After that, the message is sent without their data."""
+_MAX_OUTPUT_POLLS: Final = 20
+_NEVER_RAN_STATES: Final = frozenset({State.SKIPPED, State.MISSED})
 
 Read = Callable[[JobFacts], Awaitable[JobFacts]]
 
 
+@dataclass(eq=False, repr=False)
 class Gatherer:
-    """`edits` returns a job's edits, oldest first. `take_path` returns the signed path that takes a job's failure,
-    given the job, when its trouble began (ns), and the channel."""
+    mirror: Mirror
+    history: History
+    members: Callable[[], Sequence[Member]]
+    edits: Callable[[str], Awaitable[Sequence[Edit]]]
+    """Returns a job's edits, oldest first."""
+    take_path: Callable[[str, TimeNs, str], Awaitable[str]]
+    """Returns the signed URL path that acknowledges a failure, given the job, the outage's start and the channel."""
+    checks: HealthChecks
 
-    def __init__(
-        self,
-        mirror: Mirror,
-        history: History,
-        *,
-        members: Callable[[], Sequence[Member]],
-        edits: Callable[[str], Awaitable[Sequence[Edit]]],
-        take_path: Callable[[str, int, str], Awaitable[str]],
-        checks: HealthChecks,
-    ) -> None:
-        self._mirror = mirror
-        self._history = history
-        self._members = members
-        self._edits = edits
-        self._take_path = take_path
-        self._checks = checks
-
-    async def gather(self, notification: Notification, now: int, public_url: str, *, separate: bool = False) -> Facts:
-        """Return the facts for a notification. Those that can't be read in time are missing. With `separate`, each
-        subject becomes a message of its own, so all get details."""
-        members, silences = self._members(), ActiveSilences(self._mirror.table(SILENCES), now)
-        exclusions = Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
+    async def gather(
+        self, notification: Notification, now: TimeNs, public_url: str, *, separate: bool = False
+    ) -> Facts:
+        """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
+        becomes a message of its own, so all subjects get details."""
+        members, silences = self.members(), ActiveSilences(self.mirror.table(SILENCES), now)
+        exclusions = Exclusions({name: stored.value for name, stored in self.mirror.calendars.items()})
         jobs = [
-            self._with_memory(current(subject, self._mirror, members, silences).with_check(self._checks))
+            self._with_mirror_data(current(subject, self.mirror, members, silences).with_check(self.checks))
             for subject in notification.subjects
         ]
-        order = sorted(range(len(jobs)), key=lambda index: _rank(jobs[index]))
+        order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
         for index in order if separate else order[:DETAILED]:
             jobs[index] = _with_fires(replace(jobs[index], detailed=True), exclusions, now)
         order = [index for index in order if jobs[index].job is not None]
         with_link = partial(self._with_link, public_url, notification.channel)
+        # The history and the store have separate timeouts, so that the message can use one if the other hangs.
         complete = [
-            await _read(jobs, order, self._with_run, self._with_details),
-            await _read(jobs, order, with_link, self._with_changes),
+            await _apply_readers(jobs, order, self._with_run, self._with_details),
+            await _apply_readers(jobs, order, with_link, self._with_changes),
         ]
         return Facts(notification, tuple(jobs), now, public_url, all(complete))
 
-    def _with_memory(self, facts: JobFacts) -> JobFacts:
+    def _with_mirror_data(self, facts: JobFacts) -> JobFacts:
         job, outage = facts.job, facts.subject.outage
         if job is None or facts.subject.trend is not None:
             return facts
-        runs = [stored.value for stored in self._mirror.executions.get(job.name, {}).values()]
-        going_on = any(one.group == outage.group and not one.state.final for one in runs)
-        group = outage.group if going_on and outage.problem is Problem.LONG else _last_run(outage)
-        state = self._mirror.states.get(job.name)
+        runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
+        is_running = any(run.group == outage.group and not run.state.final for run in runs)
+        group = outage.group if is_running and outage.problem is Problem.LONG else _last_run(outage)
+        state = self.mirror.states.get(job.name)
         return replace(
             _with_attempts(facts, [run for run in runs if run.group == group]),
-            success=None if state is None else _last_good(state.value, outage),
-            blocked=() if outage.ended else _blocked(job.name, self._mirror),
+            success=None if state is None else _success_before(state.value, outage),
+            blocked=() if outage.ended else _find_blocked_jobs(job.name, self.mirror),
         )
 
     async def _with_run(self, facts: JobFacts) -> JobFacts:
@@ -190,37 +186,37 @@ class Gatherer:
         if subject.trend is not None or not group:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
-            recorded = (await self._history.query(Query(job=name, group=group), limit=1000)).executions
+            recorded = (await self.history.query(Query(job=name, group=group), limit=1000)).executions
             facts = _with_attempts(facts, [*recorded, *facts.run])
         run = facts.run
         if not run:  # several fires that did not run may share a record
-            older = Query(job=name, states=_NEVER_RAN, until=group)
-            shared = (await self._history.query(older, limit=1)).executions
+            older = Query(job=name, states=_NEVER_RAN_STATES, until=group)
+            shared = (await self.history.query(older, limit=1)).executions
             run = tuple(execution for execution in shared if execution.last >= group)
-        if outage.problem is Problem.LONG and _has_failed(run):  # so the run that took too long has ended
+        if outage.problem is Problem.LONG and _has_failed(run):  # the slow run has failed in the meantime
             subject = replace(subject, outage=replace(outage, problem=Problem.FAILED, detail=""))
         return replace(facts, subject=subject, run=run)
 
     async def _with_details(self, facts: JobFacts) -> JobFacts:
         ran = [execution for execution in facts.failed if execution.state.ran]
         if ran and (facts.detailed or not facts.subject.outage.recovery_due):
-            output = await self._output(ran[0])
+            output = await self._read_output(ran[0])
             shown = last_lines(output) if facts.detailed else ""
-            facts = replace(facts, output=shown, error_line=_error_line(ran[0], output))
+            facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
         if not facts.detailed or facts.subject.trend is not None:
             return facts
         outage = facts.subject.outage
         first = outage.group or outage.last or outage.since
         before = Query(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
-        if good := (await self._history.query(before, limit=1)).executions:
-            facts = replace(facts, success=_success(good[0]))
+        if successes := (await self.history.query(before, limit=1)).executions:
+            facts = replace(facts, success=_to_success(successes[0]))
         return facts
 
-    async def _output(self, execution: Execution) -> bytes:
-        """Return the end of the output. It reaches the history a little after the execution has ended."""
+    async def _read_output(self, execution: Execution) -> bytes:
+        """Return the end of an execution's output. Poll for it, because it reaches the history after the result."""
         data = b""
-        for _ in range(_READS):
-            output = (await self._history.outputs([execution.key], tail=EXAMINED)).get(execution.key)
+        for _ in range(_MAX_OUTPUT_POLLS):
+            output = (await self.history.outputs([execution.key], tail=EXAMINED)).get(execution.key)
             data = b"" if output is None else output.data
             if output is None or output.size >= execution.output_size:
                 break
@@ -232,7 +228,7 @@ class Gatherer:
             return facts
         subject = facts.subject
         try:
-            path = await self._take_path(subject.name, (subject.flapping or subject.outage).since, channel)
+            path = await self.take_path(subject.name, (subject.flapping or subject.outage).since, channel)
         except StoreError as error:
             log.warning("a notification lacks the link that takes the failure: %s", error, extra={"job": subject.name})
             return facts
@@ -243,27 +239,27 @@ class Gatherer:
             return facts
         changes: list[JobChange] = []
         before = None
-        for edit in await self._edits(facts.subject.name):
+        for edit in await self.edits(facts.subject.name):
             after = edit.job
-            fields = tuple(_changed(before.document(), after.document(before))) if before and after else ()
+            fields = tuple(_changed_fields(before.document(), after.document(before))) if before and after else ()
             if fields and edit.since > facts.success.decided:
                 changes.append(JobChange(edit, fields))
             before = after
         return replace(facts, changes=tuple(changes))
 
 
-def _with_fires(facts: JobFacts, exclusions: Exclusions, now: int) -> JobFacts:
+def _with_fires(facts: JobFacts, exclusions: Exclusions, now: TimeNs) -> JobFacts:
     job = facts.job
     schedule = None if job is None else readable_schedule(job)
     fires = [] if job is None or schedule is None else exclusions.next_fires(job, schedule, now, 2)
     return replace(facts, next=next(iter(fires), None), interval=fires[1] - fires[0] if len(fires) > 1 else 0)
 
 
-async def _read(jobs: list[JobFacts], order: Sequence[int], *reads: Read) -> bool:
-    """Add to the facts of the jobs at these positions, and return whether everything could be read."""
+async def _apply_readers(jobs: list[JobFacts], order: Sequence[int], *readers: Read) -> bool:
+    """Apply each reader to the entries of `jobs` at the indexes in `order`. Return whether all reads succeeded."""
     try:
         async with asyncio.timeout(PATIENCE):
-            for read in reads:
+            for read in readers:
                 for index in order:
                     jobs[index] = await read(jobs[index])
     except (HistoryError, StoreError, TimeoutError) as error:
@@ -272,40 +268,40 @@ async def _read(jobs: list[JobFacts], order: Sequence[int], *reads: Read) -> boo
     return True
 
 
-def _changed(before: Mapping[str, Any], after: Mapping[str, Any], path: str = "") -> Iterator[str]:
+def _changed_fields(before: Mapping[str, Any], after: Mapping[str, Any], path: str = "") -> Iterator[str]:
     """Yield the names of the fields that differ, such as `executor_config.command`."""
     for name in {**before, **after}:
         old, new = before.get(name), after.get(name)
         if isinstance(old, dict) and isinstance(new, dict) and not path:
-            yield from _changed(cast("dict[str, Any]", old), cast("dict[str, Any]", new), f"{name}.")
+            yield from _changed_fields(cast("dict[str, Any]", old), cast("dict[str, Any]", new), f"{name}.")
         elif old != new:
             yield path + name
 
 
-def _rank(facts: JobFacts) -> tuple[bool, ...]:
-    """Sort those first whose details help most: not alarms, those that work again, or those that only lack their
-    node or the job above."""
+def _detail_priority(facts: JobFacts) -> tuple[bool, ...]:
+    """Return a sort key that puts the subjects first whose details help most. Alarms, recovered jobs, and jobs that
+    only wait for a node or a parent come later."""
     subject, outage = facts.subject, facts.subject.outage
-    innocent = bool(outage.node or outage.blocked_by)
-    return not outage.of_job, subject.ended > 0, not facts.urgent, innocent, not facts.broken
+    is_waiting = bool(outage.node or outage.blocked_by)
+    return not outage.of_job, subject.ended > 0, not facts.urgent, is_waiting, not facts.broken
 
 
 def _last_run(outage: Outage) -> int:
-    """Return the run that failed last."""
+    """Return the id (`group`) of the outage's last failed run."""
     return outage.last or outage.group
 
 
 def _has_failed(run: Sequence[Execution]) -> bool:
-    """Whether a run has ended without success. A skipped one says nothing: an earlier one may still be running."""
-    failures = [one for one in run if not one.success and one.state is not State.SKIPPED]
-    return len(failures) > 0 and all(one.state.final for one in run)
+    """Return whether a run has ended without success. A skip doesn't count: an earlier run may still be going."""
+    failures = [execution for execution in run if not execution.success and execution.state is not State.SKIPPED]
+    return len(failures) > 0 and all(execution.state.final for execution in run)
 
 
 def _with_attempts(facts: JobFacts, executions: Sequence[Execution]) -> JobFacts:
     """Add the newest attempt on each node. A cancelled retry explains nothing, so the attempt before it counts."""
     if not executions:
         return facts
-    attempts = {(one.attempt, one.node): one for one in executions}
+    attempts = {(execution.attempt, execution.node): execution for execution in executions}
     cancelled, run = False, list[Execution]()
     for last in Run(executions).last_attempts():
         before = attempts.get((last.attempt - 1, last.retry_of or last.node)) if _is_cancelled_retry(last) else None
@@ -319,23 +315,23 @@ def _is_cancelled_retry(execution: Execution) -> bool:
     return execution.attempt > 1 and (unstarted or execution.error == REPLACED)
 
 
-def _error_line(execution: Execution, output: bytes) -> str:
-    """Return why the execution failed, in its own words. A program that was ended had no chance to say that."""
+def _find_error_line(execution: Execution, output: bytes) -> str:
+    """Return the output line that says why the execution failed. A killed program had no chance to write one."""
     if execution.state is not State.FAILED or execution.error or ending_signal(execution.exit_code or 0):
         return ""
     if not execution.check:
         return one_line(error_line(output))
-    status = output.partition(b"\n")[0].partition(b"|")[0]  # performance data and details follow it
+    status = output.partition(b"\n")[0].partition(b"|")[0]  # the status text of a Nagios-style check
     return one_line(status.decode(errors="replace")) if len(output) < EXAMINED else ""
 
 
-def _success(execution: Execution) -> Success:
+def _to_success(execution: Execution) -> Success:
     return Success(
         execution.decided or execution.group, execution.node, execution.started or 0, execution.finished or 0
     )
 
 
-def _last_good(state: JobState, outage: Outage) -> Success | None:
+def _success_before(state: JobState, outage: Outage) -> Success | None:
     """Return the job's last success if it was before the outage."""
     mark = state.last_good
     if mark is None or mark.finished > outage.since:

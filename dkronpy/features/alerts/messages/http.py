@@ -1,4 +1,4 @@
-"""The error of deliveries, and delivery by HTTP."""
+"""Sends the HTTP requests of alerts, reports and output processors, and defines the errors of all deliveries."""
 
 from __future__ import annotations
 
@@ -18,50 +18,48 @@ from dkronpy.util.net.requests import LONGEST_HEADER, as_written
 from dkronpy.util.plain_text import one_line
 from dkronpy.util.tls.outgoing import https_context
 
-# ---- The error of everything that sends messages.
+# ---- Errors.
 
-_PIECE: Final = 6
-"""An answer with this many characters in common with a secret may be quoting it."""
+_SECRET_MATCH_CHARS: Final = 6
+"""A response that shares this many consecutive characters with a secret may be quoting the secret."""
 
 
 class NotSent(Exception):
-    """Why a message could not be sent, and what to do about it. Never contains a secret."""
+    """A message could not be sent. The error says why and what to do, and never contains a secret."""
 
 
 class Undeliverable(NotSent):
-    """The receiver rejects the message for good, so it must not be sent again."""
+    """The receiver has permanently rejected the message, so it must not be sent again."""
 
 
-def quoted(answer: str, secrets: Iterable[str], limit: int = 200) -> str:
-    """Return `: ANSWER` to add what a service answered to an error, or an empty text if the answer may repeat a part of
-    a secret."""
-    text = one_line(answer, limit)
-    folded = answer.lower()
+def quoted(content: str, secrets: Iterable[str], limit: int = 200) -> str:
+    """Return `: RESPONSE` for appending to an error, or "" if the response may contain a part of a secret."""
+    text = one_line(content, limit)
+    folded = content.lower()
     for secret in secrets:
-        pieces = {secret[start : start + _PIECE].lower() for start in range(max(len(secret) - _PIECE, 0) + 1)} - {""}
+        starts = range(max(len(secret) - _SECRET_MATCH_CHARS, 0) + 1)
+        pieces = {secret[start : start + _SECRET_MATCH_CHARS].lower() for start in starts} - {""}
         if any(piece in folded for piece in pieces):
             return ""
     return f": {text}" if text else ""
 
 
-# ---- Sends HTTP requests: web hooks, reports and processors.
+# ---- Plain requests.
 
-CONNECT, READ = 10.0, 30.0
-"""Seconds to wait for a connection, and for the next part of an answer."""
-_JSON: Final = {"Content-Type": "application/json"}
-_AGENT: Final = {"User-Agent": f"dkron/{__version__}"}
-_ANSWER: Final = 2000
-"""Bytes of an answer to read, unless it is what the request asks for."""
-_CONTENT: Final = 1 << 20
-"""The most bytes of such an answer."""
+CONNECT: Final = 10.0
+READ: Final = 30.0
+_JSON_HEADERS: Final = {"Content-Type": "application/json"}
+_USER_AGENT_HEADERS: Final = {"User-Agent": f"dkron/{__version__}"}
+_RESPONSE_PREVIEW_BYTES: Final = 2000
+_MAX_RESPONSE_BYTES: Final = 1 << 20
 
 
 class Unreachable(NotSent):
-    """There is no connection, so another server may work."""
+    """The connection failed or timed out, so another server of the receiver may be worth trying."""
 
 
 class Refused(NotSent):
-    """The answer has another status than 2xx. `retry_after` is the seconds to wait, if the receiver says so."""
+    """The response's status is not 2xx. `retry_after` has the seconds to wait, if the receiver has asked for that."""
 
     def __init__(self, text: str, retry_after: float | None) -> None:
         super().__init__(text)
@@ -72,20 +70,21 @@ async def send(
     method: str,
     url: str,
     body: bytes | AsyncIterable[bytes],
-    where: str,
+    receiver: str,
     *,
-    headers: Mapping[str, str] = _JSON,
+    headers: Mapping[str, str] = _JSON_HEADERS,
     login: tuple[str, str] | None = None,
     secrets: Sequence[str] = (),
     read: bool = False,
 ) -> bytes:
-    """Send JSON, or what `headers` say, and expect a status of 2xx. `where` names the receiver in errors, which never
-    contain `secrets`. Return the answer: with `read` all of it, or else its first part. Raises NotSent."""
+    """Send a request and return the response body: up to 1 MiB with `read`, otherwise only its beginning.
+
+    Raises DeliveryError unless the status is 2xx. Errors name the `receiver`, and never contain `secrets`."""
     if login:
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT, sock_read=READ)
     session = aiohttp.ClientSession(
-        headers=_AGENT,
+        headers=_USER_AGENT_HEADERS,
         timeout=timeout,
         cookie_jar=aiohttp.DummyCookieJar(),
         middlewares=(by_proxy,),
@@ -104,87 +103,86 @@ async def send(
                 skip_auto_headers=["Content-Type"],
             ) as response,
         ):
-            answer = await response.content.read(_ANSWER)
-            while read and (more := await response.content.read(_CONTENT - len(answer))):
-                answer += more
+            content = await response.content.read(_RESPONSE_PREVIEW_BYTES)
+            while read and (more := await response.content.read(_MAX_RESPONSE_BYTES - len(content))):
+                content += more
     except TimeoutError:
-        raise Unreachable(f"{where} does not answer") from None
+        raise Unreachable(f"{receiver} does not answer") from None
     except PROXY_ERRORS as error:
-        raise Unreachable(f"{where} can't be reached: {proxy_problem(error)}") from None
+        raise Unreachable(f"{receiver} can't be reached: {proxy_problem(error)}") from None
     except aiohttp.ClientConnectorCertificateError:
-        raise NotSent(f"{where} has a certificate that is not valid here") from None
+        raise NotSent(f"{receiver} has a certificate that is not valid here") from None
     except aiohttp.ClientConnectorSSLError:
-        raise NotSent(f"{where} does not speak TLS: check whether its URL begins with http:// or https://") from None
+        raise NotSent(f"{receiver} does not speak TLS: check whether its URL begins with http:// or https://") from None
     except aiohttp.ClientConnectorError as error:
         number = error.os_error.errno or 0
         reason = os.strerror(number) if number > 0 else "its name is unknown"
-        raise Unreachable(f"{where} can't be reached ({reason}): check its URL") from None
-    except (aiohttp.ClientError, OSError, ValueError) as error:  # their texts may have the URL
-        raise NotSent(f"{where} can't be called ({type(error).__name__}): check its URL and headers") from None
+        raise Unreachable(f"{receiver} can't be reached ({reason}): check its URL") from None
+    except (aiohttp.ClientError, OSError, ValueError) as error:  # their messages may contain the secret URL
+        raise NotSent(f"{receiver} can't be called ({type(error).__name__}): check its URL and headers") from None
     if not 200 <= response.status < 300:
-        why = quoted(answer[:_ANSWER].decode(errors="replace"), secrets)
+        why = quoted(content[:_RESPONSE_PREVIEW_BYTES].decode(errors="replace"), secrets)
         wait = response.headers.get("Retry-After", "")
         seconds = float(wait) if response.status == 429 and re.fullmatch(r"[0-9]+(\.[0-9]+)?", wait) else None
-        raise Refused(f"{where} answered {response.status}{_advice(response.status)}{why}", seconds)
-    return answer
+        raise Refused(f"{receiver} answered {response.status}{_status_advice(response.status)}{why}", seconds)
+    return content
 
 
-def _advice(status: int) -> str:
+def _status_advice(status: int) -> str:
     if 300 <= status < 400:
         return ", but redirects are not followed: use the URL to which it redirects"
     return ": check its URL and headers" if status in (401, 403, 404, 405, 410) else ""
 
 
-# ---- Speaks JSON with a service that has a name, and waits if the service asks for it.
+# ---- JSON APIs of chat and paging services, with retries when they limit the rate (status 429).
 
 Json = dict[str, Any]
-_Answer = TypeVar("_Answer")
+_Response = TypeVar("_Response")
 
-_WAITS, _LONGEST_WAIT = 2, 10.0
-"""How often a request waits after a 429, and for how many seconds at most. Otherwise the attempt fails."""
-_WEB_PAGE: Final = re.compile(rb"\s*<(?:!doctype html|html)", re.IGNORECASE)
-"""No service confirms a message like this, but its web site or a proxy's sign-in may, with the status 200."""
+_MAX_RETRIES: Final = 2
+_MAX_RETRY_AFTER_SECONDS: Final = 10.0
+_WEB_PAGE_PATTERN: Final = re.compile(rb"\s*<(?:!doctype html|html)", re.IGNORECASE)
+"""A service's web site or a proxy's sign-in page may respond with status 200, although nothing was delivered."""
 
 
 def size(body: Json) -> int:
-    """Return how many bytes `post` sends."""
     return len(msgspec.json.encode(body))
 
 
 async def post(url: str, body: object, service: str, *, authorization: str = "", secrets: Sequence[str] = ()) -> bytes:
-    """Send JSON, and return the answer. Raises NotSent."""
-    return await _call("POST", url, msgspec.json.encode(body), service, authorization, secrets)
+    """Send JSON, and return the response body. Raises DeliveryError."""
+    return await _call_service("POST", url, msgspec.json.encode(body), service, authorization, secrets)
 
 
 async def get(url: str, service: str, *, authorization: str = "", secrets: Sequence[str] = ()) -> bytes:
-    """Raises NotSent."""
-    return await _call("GET", url, b"", service, authorization, secrets)
+    return await _call_service("GET", url, b"", service, authorization, secrets)
 
 
-def decoded(answer: bytes, type: type[_Answer], service: str) -> _Answer:
-    """Raises NotSent."""
+def decoded(content: bytes, type: type[_Response], service: str) -> _Response:
     try:
-        return msgspec.json.decode(answer, type=type)
+        return msgspec.json.decode(content, type=type)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise NotSent(f"the server does not answer as {service} does: check its URL") from None
 
 
-async def _call(method: str, url: str, body: bytes, service: str, authorization: str, secrets: Sequence[str]) -> bytes:
-    """Without `secrets`, they are in the URL: services put their token at the end of the path, or into the query."""
+async def _call_service(
+    method: str, url: str, body: bytes, service: str, authorization: str, secrets: Sequence[str]
+) -> bytes:
     parts = urlsplit(url)
-    where = f"{service} at {parts.netloc.rpartition('@')[2]}"
+    receiver = f"{service} at {parts.netloc.rpartition('@')[2]}"
+    # By default, the URL is the secret: services put their token at the end of the path, or into the query.
     secrets = [*(secrets or (parts.path.rstrip("/").rpartition("/")[2], parts.query)), parts.password or ""]
-    headers = {**_JSON, "Authorization": authorization} if authorization else _JSON
-    waits = 0
+    headers = {**_JSON_HEADERS, "Authorization": authorization} if authorization else _JSON_HEADERS
+    retries = 0
     while True:
         try:
-            answer = await send(method, url, body, where, headers=headers, secrets=secrets, read=True)
+            content = await send(method, url, body, receiver, headers=headers, secrets=secrets, read=True)
         except Refused as error:
-            if error.retry_after is None or error.retry_after > _LONGEST_WAIT or waits == _WAITS:
+            if error.retry_after is None or error.retry_after > _MAX_RETRY_AFTER_SECONDS or retries == _MAX_RETRIES:
                 raise
-            waits += 1
+            retries += 1
             await asyncio.sleep(error.retry_after)
             continue
-        if _WEB_PAGE.match(answer):
-            raise NotSent(f"{where} answered with a web page: check its URL, and that no sign-in is in front of it")
-        return answer
+        if _WEB_PAGE_PATTERN.match(content):
+            raise NotSent(f"{receiver} answered with a web page: check its URL, and that no sign-in is in front of it")
+        return content

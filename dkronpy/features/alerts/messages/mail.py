@@ -1,4 +1,4 @@
-"""Writes and sends mail."""
+"""Composes the mails of alerts and of execution reports, and sends them by SMTP."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from dkronpy.cluster.config import Settings
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.facts import topic
 from dkronpy.features.alerts.messages.http import NotSent, Undeliverable, quoted
 from dkronpy.features.alerts.messages.message import Message, as_html, as_text
@@ -36,20 +36,20 @@ if TYPE_CHECKING:
 
 # ---- Delivers mail by SMTP.
 
-GREETING, CONFIRMATION = 300.0, 600.0
-"""Seconds to wait for each answer before the mail, and from then on (RFC 5321, 4.5.3.2). A server may have delivered a
-mail that it has not confirmed yet, so giving up earlier sends it twice."""
+# RFC 5321 (4.5.3.2) recommends these timeouts. A server may have delivered a mail that it has not confirmed yet, so
+# giving up earlier would send the mail twice.
+GREETING: Final = 300.0
+CONFIRMATION: Final = 600.0
 TLS_PORT: Final = 465
-_LOOK_UP: Final = 5.0
-"""Seconds to wait for this machine's full name."""
-_FULL_NAME: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
-_NAMELESS: Final = "-"
-"""Keeps the client from looking up a name itself."""
-_NEEDS_LOGIN: Final = 530
+_NAME_LOOKUP_TIMEOUT_SECONDS: Final = 5.0
+_FQDN_PATTERN: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+_NO_HOSTNAME: Final = "-"
+"""This placeholder keeps aiosmtplib from looking up the host name itself. `_greet` replaces it."""
+_LOGIN_REQUIRED_CODE: Final = 530
 
 
 class MailServer(msgspec.Struct, frozen=True):
-    """A mail server, and where its settings are: `settings` names them in errors."""
+    """A mail server. Errors quote `settings` and `login_settings` to tell users which options to correct."""
 
     host: str
     port: int
@@ -64,7 +64,6 @@ class MailServer(msgspec.Struct, frozen=True):
 
     @property
     def local(self) -> bool:
-        """Whether it runs on this machine."""
         try:
             return self.host == "localhost" or ipaddress.ip_address(self.host).is_loopback
         except ValueError:
@@ -72,22 +71,22 @@ class MailServer(msgspec.Struct, frozen=True):
 
 
 async def deliver(server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str) -> dict[str, NotSent]:
-    """Send a mail to these addresses, after a greeting with `helo` or this machine's name. Return why the server
-    rejects some of them. Raises NotSent for all other failures."""
+    """Send a mail, and return an error for each address that the server rejects. The greeting uses `helo`, or else this
+    machine's name. Raises DeliveryError for all other failures."""
     import aiosmtplib
 
     tls = server.encryption is Encryption.TLS or (server.encryption is Encryption.AUTO and server.port == TLS_PORT)
-    # Mail servers make their own certificates when they are installed.
-    checked = not (server.local and server.encryption is Encryption.AUTO)
+    # A local mail server usually has a self-signed certificate from its installation.
+    verify_certificate = not (server.local and server.encryption is Encryption.AUTO)
     sender = parseaddr(str(mail["From"]))[1]
     client = aiosmtplib.SMTP(
         hostname=server.host,
         port=server.port,
-        local_hostname=helo or await _full_name() or _NAMELESS,
+        local_hostname=helo or await _look_up_fqdn() or _NO_HOSTNAME,
         use_tls=tls,
         start_tls=False,
-        validate_certs=checked,
-        tls_context=await asyncio.to_thread(default_context) if checked else None,
+        validate_certs=verify_certificate,
+        tls_context=await asyncio.to_thread(default_context) if verify_certificate else None,
         timeout=GREETING,
     )
     try:
@@ -95,34 +94,34 @@ async def deliver(server: MailServer, mail: EmailMessage, receivers: Sequence[st
         await _greet(client, Encryption.TLS if tls else server.encryption)
         if server.username:
             await _log_in(client, server)
-        answers, _ = await client.send_message(mail, sender=sender, recipients=list(receivers), timeout=CONFIRMATION)
-        refusals = [aiosmtplib.SMTPRecipientRefused(one.code, one.message, to) for to, one in answers.items()]
+        replies, _ = await client.send_message(mail, sender=sender, recipients=list(receivers), timeout=CONFIRMATION)
+        refusals = [aiosmtplib.SMTPRecipientRefused(reply.code, reply.message, to) for to, reply in replies.items()]
     except aiosmtplib.SMTPRecipientsRefused as error:
         refusals = error.recipients
     except (aiosmtplib.SMTPException, OSError, ValueError) as error:
-        raise _failure(server, error, sender) from None
+        raise _to_delivery_error(server, error, sender) from None
     else:
         with suppress(aiosmtplib.SMTPException, OSError):  # the server has accepted the mail already
             await client.quit(timeout=1)
     finally:
         client.close()
-    return {refusal.recipient: _failure(server, refusal, sender) for refusal in refusals}
+    return {refusal.recipient: _to_delivery_error(server, refusal, sender) for refusal in refusals}
 
 
-async def _full_name() -> str:
-    """Return this machine's name with its domain; "" if it has none. Many mail servers reject other names."""
+async def _look_up_fqdn() -> str:
+    """Return this machine's fully qualified name, or "" if it has none. Many mail servers reject short names."""
     name = socket.gethostname()
     if "." not in name:
-        with suppress(OSError, UnicodeError):  # TimeoutError, too
-            name = await canonical_name(name, _LOOK_UP)
-    return name if _FULL_NAME.fullmatch(name) and not name.startswith("localhost.") else ""
+        with suppress(OSError, UnicodeError):  # includes TimeoutError
+            name = await canonical_name(name, _NAME_LOOKUP_TIMEOUT_SECONDS)
+    return name if _FQDN_PATTERN.fullmatch(name) and not name.startswith("localhost.") else ""
 
 
 async def _greet(client: aiosmtplib.SMTP, encryption: Encryption) -> None:
     """Greet the server, and start to encrypt. A machine without a full name gives its address, as RFC 5321 says."""
     import aiosmtplib
 
-    if client.local_hostname == _NAMELESS:
+    if client.local_hostname == _NO_HOSTNAME:
         address = client.get_transport_info("sockname")[0].partition("%")[0]
         client.local_hostname = f"[IPv6:{address}]" if ":" in address else f"[{address}]"
     try:
@@ -145,37 +144,37 @@ async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
     await client.login(server.username, server.password)
 
 
-def _failure(server: MailServer, error: Exception, sender: str) -> NotSent:
-    """A 5xx answer to the sender, a receiver or the mail is final. A failed login is not: it says nothing about the
-    mail."""
+def _to_delivery_error(server: MailServer, error: Exception, sender: str) -> NotSent:
+    """Convert an SMTP error. A 5xx reply to the sender, a receiver or the mail is permanent. A failed login is not,
+    because it says nothing about the mail."""
     from aiosmtplib import SMTPDataError, SMTPRecipientRefused, SMTPSenderRefused
 
-    of_mail = isinstance(error, SMTPSenderRefused | SMTPRecipientRefused | SMTPDataError)
-    final = of_mail and error.code >= 500 and error.code != _NEEDS_LOGIN
-    return (Undeliverable if final else NotSent)(_why(server, error, sender))
+    is_about_mail = isinstance(error, SMTPSenderRefused | SMTPRecipientRefused | SMTPDataError)
+    is_permanent = is_about_mail and error.code >= 500 and error.code != _LOGIN_REQUIRED_CODE
+    return (Undeliverable if is_permanent else NotSent)(_explain_error(server, error, sender))
 
 
-def _why(server: MailServer, error: Exception, sender: str) -> str:
+def _explain_error(server: MailServer, error: Exception, sender: str) -> str:
     """Return what failed, and what to do about it."""
     import aiosmtplib
 
     secrets = (server.password,)
+    reply = ""
+    if isinstance(error, aiosmtplib.SMTPResponseException):
+        reply = quoted(f"{error.code} {error.message}", secrets)
     match error:
         case aiosmtplib.SMTPAuthenticationError():
             return f"{server} rejects the login of {one_line(server.username, 100)}: check {server.login_settings}"
-        case aiosmtplib.SMTPResponseException() if error.code == _NEEDS_LOGIN:
+        case aiosmtplib.SMTPResponseException() if error.code == _LOGIN_REQUIRED_CODE:
             return f"{server} needs a login or encryption: check {server.login_settings}"
         case aiosmtplib.SMTPSenderRefused():
-            answer = quoted(f"{error.code} {error.message}", secrets)
-            return f"{server} rejects the sender {one_line(sender, 100)}, which mail-from can change{answer}"
+            return f"{server} rejects the sender {one_line(sender, 100)}, which mail-from can change{reply}"
         case aiosmtplib.SMTPRecipientRefused():
-            answer = quoted(f"{error.code} {error.message}", secrets)
-            return f"{server} rejects the receiver {one_line(error.recipient, 100)}{answer}"
+            return f"{server} rejects the receiver {one_line(error.recipient, 100)}{reply}"
         case aiosmtplib.SMTPHeloError():
-            answer = quoted(f"{error.code} {error.message}", secrets)
-            return f"{server} rejects this server's name, which mail-helo can change{answer}"
+            return f"{server} rejects this server's name, which mail-helo can change{reply}"
         case aiosmtplib.SMTPResponseException():
-            return f"{server} does not accept the mail{quoted(f'{error.code} {error.message}', secrets)}"
+            return f"{server} does not accept the mail{reply}"
         case ssl.SSLCertVerificationError():
             why = one_line(error.verify_message)
             return f"{server} has a certificate that is not trusted here ({why}): add its authority to the system's"
@@ -184,7 +183,7 @@ def _why(server: MailServer, error: Exception, sender: str) -> str:
         case TimeoutError():
             return f"{server} did not answer in time: check {server.settings}, and the encryption"
         case aiosmtplib.SMTPConnectError() if isinstance(error.__cause__, OSError):
-            return _why(server, error.__cause__, sender)
+            return _explain_error(server, error.__cause__, sender)
         case aiosmtplib.SMTPServerDisconnected():
             return f"{server} closed the connection before it accepted the mail"
         case aiosmtplib.SMTPException():
@@ -195,44 +194,47 @@ def _why(server: MailServer, error: Exception, sender: str) -> str:
             return f"{server} can't be used{quoted(str(error), secrets)}: check {server.settings}"
 
 
-# ---- Writes mails, and sends them with the channel's mail server or with that of the servers' settings.
+# ---- Composes mails, and chooses the mail server.
 
-_ID: Final = re.compile(r"[A-Za-z0-9._-]{1,100}")
-_PORTS: Final = {Encryption.TLS: 465, Encryption.STARTTLS: 587}
-_REMEMBERED: Final = 1000
+_MESSAGE_ID_PATTERN: Final = re.compile(r"[A-Za-z0-9._-]{1,100}")
+_DEFAULT_PORTS: Final = {Encryption.TLS: 465, Encryption.STARTTLS: 587}
+_MAX_REMEMBERED_MAILS: Final = 1000
 
 
 class Mailer:
-    """Sends mails. One object should send all attempts of a mail: it remembers who has received it."""
+    """Sends mails. Use the same object for all attempts of a mail, because it remembers who has received the mail."""
 
     def __init__(self) -> None:
-        self._settled: dict[str, dict[str, NotSent | None]] = {}
-        """By id, of a mail that has not reached everybody: who has it (None), and who was rejected for good."""
+        self._final_results: dict[str, dict[str, NotSent | None]] = {}
+        """The results of partly delivered mails, by mail id and address: None if delivered, or a permanent error."""
 
     async def send(
         self, id: str, mail: EmailMessage, server: MailServer, receivers: Sequence[str], settings: Settings
     ) -> None:
-        """Send a mail to those who have neither received it nor rejected it for good. Raises NotSent if one of them
-        does not have it, and Undeliverable if no further attempt can change that."""
-        results = self._settled.get(id, {})
-        if left := [receiver for receiver in receivers if receiver not in results]:
-            results = results | dict.fromkeys(left) | await deliver(server, mail, left, settings.mail_helo)
-        self._settled.pop(id, None)
+        """Send a mail to the receivers that have neither received nor permanently rejected it. Raises DeliveryError if
+        a receiver still lacks the mail, or PermanentDeliveryError if no retry can change that."""
+        results = self._final_results.get(id, {})
+        if remaining := [receiver for receiver in receivers if receiver not in results]:
+            results = results | dict.fromkeys(remaining) | await deliver(server, mail, remaining, settings.mail_helo)
+        self._final_results.pop(id, None)
         errors = [error for receiver in receivers if (error := results[receiver]) is not None]
         if not errors:
             return
-        while len(self._settled) >= _REMEMBERED:
-            del self._settled[next(iter(self._settled))]
-        self._settled[id] = {to: one for to, one in results.items() if one is None or isinstance(one, Undeliverable)}
+        while len(self._final_results) >= _MAX_REMEMBERED_MAILS:
+            del self._final_results[next(iter(self._final_results))]
+        self._final_results[id] = {
+            to: error for to, error in results.items() if error is None or isinstance(error, Undeliverable)
+        }
+        # A temporary error takes precedence, so that the caller tries again.
         first = min(errors, key=lambda error: isinstance(error, Undeliverable))
         raise type(first)(f"{first} (and {len(errors) - 1} more)" if len(errors) > 1 else str(first))
 
 
 def server_of(mail: Mail | None, settings: Settings) -> MailServer:
-    """Return the mail server of a channel, or that of the settings. Their login is never sent to another server. Raises
-    NotSent if there is none."""
+    """Return the channel's mail server, or else the mail server in the agent's settings. The login from the settings is
+    never sent to another host. Raises DeliveryError if no mail server is configured."""
     if mail is not None and mail.host:
-        port = mail.port or _PORTS.get(mail.encryption, 587 if mail.username else 25)
+        port = mail.port or _DEFAULT_PORTS.get(mail.encryption, 587 if mail.username else 25)
         where = "the channel's host and port", "the channel's username and password"
         return MailServer(mail.host, port, mail.encryption, mail.username, mail.password, *where)
     if not settings.mail_host:
@@ -251,7 +253,7 @@ def sender_of(mail: Mail | None, settings: Settings) -> str:
 
 
 def addresses(text: str) -> list[str]:
-    """Return the addresses in a job's `owner_email`. Raises NotSent if there is none."""
+    """Return the addresses in a job's `owner_email`. Raises DeliveryError if there is none."""
     addresses = [address for _, address in getaddresses([one_line(text, 10_000)]) if MAIL_ADDRESS.fullmatch(address)]
     if not addresses:
         raise NotSent(f"{one_line(text, 100)!r} is not a mail address: correct the job's owner_email")
@@ -259,7 +261,7 @@ def addresses(text: str) -> list[str]:
 
 
 def compose(
-    id: str, notification: Notification, message: Message, sender: str, receivers: Sequence[str], now: int
+    id: str, notification: Notification, message: Message, sender: str, receivers: Sequence[str], now: TimeNs
 ) -> EmailMessage:
     """Return the mail. Its `Message-ID` depends only on the notification, so mail programs recognise a repetition."""
     mail = envelope(id, message.title, sender, receivers, now)
@@ -271,9 +273,8 @@ def compose(
     return mail
 
 
-def envelope(id: str, subject: str, sender: str, receivers: Sequence[str], at: int) -> EmailMessage:
-    """Return a mail without its text. Its `Message-ID` only depends on `id` and the sender. Raises NotSent if an
-    address is invalid."""
+def envelope(id: str, subject: str, sender: str, receivers: Sequence[str], at: TimeNs) -> EmailMessage:
+    """Return a mail with headers but no body. Raises DeliveryError if an address is invalid."""
     name, address = parseaddr(one_line(sender))
     mail = EmailMessage()
     try:
@@ -283,7 +284,8 @@ def envelope(id: str, subject: str, sender: str, receivers: Sequence[str], at: i
         raise NotSent(f"the sender {one_line(sender, 100)!r} or a receiver is not a mail address") from None
     mail["Subject"] = subject
     mail["Date"] = datetime.fromtimestamp(at / SECOND, UTC)
-    mail["Message-ID"] = f"<{id if _ID.fullmatch(id) else _digest(id)}@{address.rpartition('@')[2] or 'dkron'}>"
+    local_part = id if _MESSAGE_ID_PATTERN.fullmatch(id) else _digest(id)
+    mail["Message-ID"] = f"<{local_part}@{address.rpartition('@')[2] or 'dkron'}>"
     mail["Auto-Submitted"] = "auto-generated"
     mail["X-Auto-Response-Suppress"] = "All"  # Exchange ignores the line above
     return mail

@@ -1,4 +1,5 @@
-"""The languages of chats. Whatever users and programs wrote stays text in them."""
+"""Formats messages in the markup of chat services. Text from users and job output is escaped, so that it can't inject
+formatting, links or mentions."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from msgspec.structs import replace
 from dkronpy.features.alerts.messages.message import MAX_TEXT, Link, Message, Section, harmless
 from dkronpy.util.plain_text import one_line, plain
 
-_MENTION: Final = re.compile(
+_MENTION_PATTERN: Final = re.compile(
     r"<(?=!(?:channel|here|all|everyone|group|subteam)\b|@[\w!&])"
     r"|(?:(?<![^\W_])@|&#0*64;|&#x0*40;|&commat;)(?=(?:channel|here|all|everyone)(?![^\W_]))",
     re.IGNORECASE,
@@ -21,13 +22,13 @@ _MENTION: Final = re.compile(
 
 
 def without_mentions(text: str) -> str:
-    """Return the text with an invisible character in what mentions a whole chat, or somebody by id. Unlike `harmless`,
-    it leaves all other text as it is."""
-    return _MENTION.sub("\\g<0>\u200b", text)
+    """Disable mentions such as `@channel` or `<@U123>` by inserting a zero-width space. Unlike `defuse_markup`, leave
+    all other text unchanged."""
+    return _MENTION_PATTERN.sub("\\g<0>\u200b", text)
 
 
 def main_links(message: Message) -> tuple[Link, ...]:
-    """Return the links that are worth buttons: the last ones, which are about the whole message."""
+    """Return the links to show as buttons. The last section with links has the ones about the whole message."""
     return next((section.links for section in reversed(message.sections) if section.links), ())
 
 
@@ -37,7 +38,7 @@ def without_links(message: Message, links: Collection[Link]) -> Message:
 
 
 class Dialect(ABC):
-    """How a chat writes things. `escaped` makes a line stay text, and `code` does that for the lines of an output."""
+    """The markup language of a chat service. Callers lay out a section's table (`facts`) themselves."""
 
     bold, bullet = "**", "-"
 
@@ -54,12 +55,12 @@ class Dialect(ABC):
         return self.escaped(harmless(one_line(text, MAX_TEXT)))
 
     def head(self, section: Section) -> str:
-        """Return what comes before the facts of a section."""
+        """Return the section's title and introduction."""
         title = self.line(section.title)
         return "\n".join(filter(None, (title and self.bold + title + self.bold, self.line(section.text))))
 
     def paragraphs(self, section: Section) -> Iterator[str]:
-        """Yield what follows the facts of a section. Some paragraphs are empty."""
+        """Yield the section's list, job output, advice and links. Some paragraphs are empty."""
         if section.items:
             items = (f"{self.bullet} {self.line(one_line(item))}" for item in section.items)
             yield "\n".join(filter(None, (self.line(section.caption), *items)))
@@ -69,17 +70,15 @@ class Dialect(ABC):
         yield " · ".join(map(self.link, section.links))
 
     def text(self, section: Section) -> str:
-        """Return all of a section but its facts."""
         return "\n\n".join(filter(None, (self.head(section), *self.paragraphs(section))))
 
 
 def for_slack(text: str) -> str:
-    """Return text in which Slack finds no links or mentions."""
     return escape(text, quote=False)
 
 
 class Mrkdwn(Dialect):
-    """Slack's language."""
+    """Slack's markup language, mrkdwn."""
 
     bold, bullet = "*", "•"
 
@@ -105,4 +104,5 @@ class Markdown(Dialect):
 
 
 def _without_fences(text: str) -> str:
+    # Three backticks would open or close a code block.
     return text.replace("```", "'''")

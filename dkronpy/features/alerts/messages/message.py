@@ -1,4 +1,4 @@
-"""A message, as text and as HTML."""
+"""Defines the structure of an alert message, which all channels share, and renders it as plain text and as HTML."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ import msgspec
 
 from dkronpy.util.plain_text import MAX_LINE, one_line, plain
 
-# ---- Text from users and programs, made harmless.
+# ---- Helpers for text.
 
 MAX_LINES: Final = 20
-_COMMAND: Final = re.compile(r"@(?=[\w&])|<(?=\S|[^\n<>]*\|)|\](?=\()|&(?=#|commat;)")
-"""How mentions, tags and links begin, in the languages of chats. In Markdown, `&#64;` is an `@`."""
+_MARKUP_START_PATTERN: Final = re.compile(r"@(?=[\w&])|<(?=\S|[^\n<>]*\|)|\](?=\()|&(?=#|commat;)")
+"""Matches the start of a mention, tag or link in chat markup. In Markdown, `&#64;` is an `@`."""
 
 
 def harmless(text: str) -> str:
-    """Return the text with an invisible character in whatever a chat could take for a mention, a tag or a link."""
-    return _COMMAND.sub("\\g<0>\u200b", text)
+    """Insert a zero-width space into anything that a chat service could read as a mention, a tag or a link."""
+    return _MARKUP_START_PATTERN.sub("\\g<0>\u200b", text)
 
 
 def sentence(clause: str) -> str:
-    """Return a clause as a sentence; nothing if it is empty."""
+    """Capitalize a clause and end it with a full stop. An empty clause stays empty."""
     return clause and f"{clause[:1].upper()}{clause[1:].rstrip('.')}."
 
 
 def counted(number: int, noun: str) -> str:
-    """Return a number with a noun whose plural ends in s."""
+    """Return a count with its noun, such as `1 run` or `2 runs`."""
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
@@ -45,11 +45,10 @@ def last_lines(output: bytes) -> str:
 
 MAX_SUBJECT: Final = 120
 MAX_TEXT: Final = 1000
-"""The most characters of a paragraph."""
 
 
 class Tone(Enum):
-    """How urgent a message is."""
+    """Whether a message brings good or bad news. The tone decides its colour and icon."""
 
     BAD = auto()
     GOOD = auto()
@@ -61,14 +60,14 @@ class Link(msgspec.Struct, frozen=True):
 
 
 class Section(msgspec.Struct, frozen=True):
-    """A part of a message. Each of its parts may be missing; they are shown in this order."""
+    """A part of a message. All fields are optional, and are shown in this order."""
 
     title: str = ""
     text: str = ""
     facts: tuple[tuple[str, str], ...] = ()
-    """Labels and values."""
+    """The rows of a table, as (label, value)."""
     caption: str = ""
-    """Stands above the items if there are any."""
+    """The heading of `items`. It is only shown if there are items."""
     items: tuple[str, ...] = ()
     output: str = ""
     """Lines that a program wrote."""
@@ -77,8 +76,7 @@ class Section(msgspec.Struct, frozen=True):
 
 
 class Message(msgspec.Struct, frozen=True):
-    """The texts may contain anything that users wrote. Whoever shows them removes control characters, and escapes
-    markup."""
+    """A message to users. Its texts are untrusted, so renderers must remove control characters and escape markup."""
 
     subject: str
     tone: Tone
@@ -108,13 +106,13 @@ def body_text(message: Message) -> str:
     """Return what follows the subject, as plain text."""
     parts: list[str] = []
     for section in message.sections:
-        title, text = one_line(section.title), "\n\n".join(filter(None, _blocks(section)))
+        title, text = one_line(section.title), "\n\n".join(filter(None, _text_blocks(section)))
         parts.append(f"{title}\n{'-' * len(title)}\n{text}" if title else text)
     parts.append("\n".join(map(one_line, message.notes)))
     return "\n\n".join(filter(None, parts))
 
 
-def _blocks(section: Section) -> Iterator[str]:
+def _text_blocks(section: Section) -> Iterator[str]:
     yield one_line(section.text, MAX_TEXT)
     width = max((len(label) for label, _ in section.facts), default=0) + 2
     yield "\n".join(f"{label + ':':<{width}}{one_line(value)}" for label, value in section.facts)
@@ -129,63 +127,63 @@ def _blocks(section: Section) -> Iterator[str]:
 
 # ---- A message as HTML, for mail. Styles are inline, because many mail programs ignore others.
 
-_FONT: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif"
+_FONT_STYLE: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif"
 
 
 def as_html(message: Message) -> str:
     """Return a page without scripts, pictures or anything that has to be loaded."""
-    body = "".join(part for section in message.sections for part in _section(section))
+    body = "".join(part for section in message.sections for part in _section_html(section))
     notes = "".join(
-        f'<p style="margin:8px 0;opacity:.75;font-size:13px">{_escaped(note)}</p>' for note in message.notes
+        f'<p style="margin:8px 0;opacity:.75;font-size:13px">{_escape_line(note)}</p>' for note in message.notes
     )
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">'
-        f'<title>{_escaped(message.subject)}</title></head><body style="margin:0;padding:16px;{_FONT}">'
+        f'<title>{_escape_line(message.subject)}</title></head><body style="margin:0;padding:16px;{_FONT_STYLE}">'
         f'<div style="max-width:680px;border-top:4px solid {message.colour};padding-top:8px">'
-        f'<h1 style="margin:8px 0 16px;font-size:20px;line-height:1.3">{_escaped(message.subject)}</h1>'
+        f'<h1 style="margin:8px 0 16px;font-size:20px;line-height:1.3">{_escape_line(message.subject)}</h1>'
         f"{body}{notes}</div></body></html>\n"
     )
 
 
-def _section(section: Section) -> Iterator[str]:
+def _section_html(section: Section) -> Iterator[str]:
     if section.title:
-        yield f'<h2 style="margin:24px 0 8px;font-size:16px">{_escaped(section.title)}</h2>'
+        yield f'<h2 style="margin:24px 0 8px;font-size:16px">{_escape_line(section.title)}</h2>'
     if section.text:
-        yield _paragraph(section.text)
+        yield _paragraph_html(section.text)
     if section.facts:
         rows = "".join(
             f'<tr><th scope="row" style="padding:2px 16px 2px 0;text-align:left;vertical-align:top;font-weight:normal;'
-            f'white-space:nowrap;opacity:.75">{_escaped(label)}</th>'
-            f'<td style="padding:2px 0">{_escaped(value)}</td></tr>'
+            f'white-space:nowrap;opacity:.75">{_escape_line(label)}</th>'
+            f'<td style="padding:2px 0">{_escape_line(value)}</td></tr>'
             for label, value in section.facts
         )
         yield f'<table style="margin:8px 0;border-collapse:collapse;font-size:15px">{rows}</table>'
     if section.items:
-        yield _paragraph(section.caption) if section.caption else ""
-        items = "".join(f"<li>{_escaped(item)}</li>" for item in section.items)
+        yield _paragraph_html(section.caption) if section.caption else ""
+        items = "".join(f"<li>{_escape_line(item)}</li>" for item in section.items)
         yield f'<ul style="margin:8px 0;padding-left:20px">{items}</ul>'
     if section.output:
-        yield _paragraph(OUTPUT)
+        yield _paragraph_html(OUTPUT)
         yield (
             '<pre style="margin:8px 0;padding:12px;border-radius:4px;background:#222;color:#eee;overflow-x:auto;'
             'white-space:pre-wrap;overflow-wrap:anywhere;font:13px/1.4 ui-monospace,Menlo,Consolas,monospace">'
             f"{escape(plain(section.output))}</pre>"
         )
     if section.advice:
-        yield _paragraph(section.advice)
+        yield _paragraph_html(section.advice)
     if section.links:
         links = "".join(
             f'<a href="{escape(link.url)}" style="display:inline-block;margin:0 8px 8px 0;padding:6px 14px;'
-            f'border:1px solid #888;border-radius:4px;color:inherit;text-decoration:none">{_escaped(link.text)}</a>'
+            f'border:1px solid #888;border-radius:4px;color:inherit;text-decoration:none">{_escape_line(link.text)}</a>'
             for link in section.links
         )
         yield f'<p style="margin:16px 0 8px">{links}</p>'
 
 
-def _paragraph(text: str) -> str:
+def _paragraph_html(text: str) -> str:
     return f'<p style="margin:12px 0 8px">{escape(one_line(text, MAX_TEXT))}</p>'
 
 
-def _escaped(text: str) -> str:
+def _escape_line(text: str) -> str:
     return escape(one_line(text))

@@ -1,4 +1,5 @@
-"""Mail to the owners of jobs. They have no channel, so they use the mail server of the settings or of a channel."""
+"""Finds a mail server for alerts to a job's `owner_email`. Owners have no channel record of their own, so their mail
+goes through the server in the agent's settings, or else through the server of a mail channel."""
 
 from __future__ import annotations
 
@@ -14,27 +15,27 @@ from dkronpy.storage.catalog.mirror import Versioned
 
 
 def lender(channels: Mapping[str, Versioned[ChannelRecord]], settings: Settings) -> str:
-    """Return the channel whose mail server takes the mail to owners: the first by name that has one, default channels
-    before others. Empty if the settings name a mail server, or nobody does."""
-    having = [
+    """Return the name of the channel whose mail server sends the mail to owners. Default channels are preferred, then
+    the first by name. Return "" if the settings name a mail server, or if no channel has one."""
+    candidates = [
         (not stored.value.channel.default, name)
         for name, stored in channels.items()
         if (mail := stored.value.channel.mail) is not None and mail.host
     ]
-    return min(having)[1] if having and not settings.mail_host else ""
+    return min(candidates)[1] if candidates and not settings.mail_host else ""
 
 
 def owner_channel(
     owner_email: str,
     channels: Mapping[str, Versioned[ChannelRecord]],
-    opened: Callable[[str], Channel],
+    decrypt_channel: Callable[[str], Channel],
     settings: Settings,
 ) -> Channel:
-    """Return a channel that mails the owner of a job. `opened` returns a channel with its secrets. Raises NotSent, and
-    Unusable as `opened` does."""
+    """Return a temporary channel that mails the owner of a job. Raises DeliveryError, and any error of
+    `decrypt_channel`, which returns a stored channel with its secrets."""
     name = lender(channels, settings)
     if not (name or settings.mail_host):
         fix = "owners use that of a mail channel, so create one: dkron channel set NAME --mail ADDRESS --host HOST"
         raise NotSent(f"there is no mail server: {fix}")
-    lent = opened(name).mail if name else None
-    return Channel(mail=replace(lent or Mail(()), to=tuple(addresses(owner_email))))
+    mail = decrypt_channel(name).mail if name else None
+    return Channel(mail=replace(mail or Mail(()), to=tuple(addresses(owner_email))))

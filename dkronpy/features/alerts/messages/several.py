@@ -1,4 +1,5 @@
-"""Writes about several jobs and faults: a summary, a list for each reason, and details of the first few."""
+"""Writes an alert message that covers several jobs and cluster faults. The jobs are grouped by what went wrong. The
+message has a subject line, a list for each group, and details of the first few jobs."""
 
 from __future__ import annotations
 
@@ -25,24 +26,20 @@ from dkronpy.features.alerts.messages.one_job import Standing, describe, headlin
 from dkronpy.util.plain_text import one_line
 
 MAX_LISTED: Final = 50
-"""How many jobs a list has."""
 MAX_LINKED: Final = 10
-"""How many of the listed jobs get a link of their own. The dashboard has the others."""
-_NAMED: Final = 3
-"""How many jobs the summary names."""
-_REASON: Final = 150
-"""The most characters of a reason in a list."""
-_ABSENCES: Final = {
+_MAX_JOBS_IN_TITLE: Final = 3
+_MAX_REASON_CHARS: Final = 150
+_PRESENCE_PHRASES: Final = {
     Presence.AWAY: "is away",
     Presence.DRAINED: "is drained",
     Presence.BACK: "was away, but is back",
     Presence.UNKNOWN: "was away",
 }
-_GRAVITY: Final = {standing: rank for rank, standing in enumerate(Standing)}
+_SEVERITY_RANKS: Final = {condition: rank for rank, condition in enumerate(Standing)}
 
 
 class Heading(NamedTuple):
-    """What jobs have in common: how they stand, and a cause. Without a `standing`, it is the node that was away."""
+    """What the jobs of a group share: either a condition with an optional cause, or a node that was away."""
 
     standing: Standing | None = None
     cause: str = ""
@@ -50,10 +47,10 @@ class Heading(NamedTuple):
     presence: Presence = Presence.UNKNOWN
 
 
-def _grouped(facts: Facts) -> dict[Heading, list[JobFacts]]:
-    """Return the jobs by what they have in common: urgent ones first, and then the gravest."""
+def _group_jobs(facts: Facts) -> dict[Heading, list[JobFacts]]:
+    """Group the jobs by their heading. Groups with urgent jobs come first, then the worst conditions."""
     jobs = [job for job in facts.jobs if job.subject.outage.of_job]
-    headings = [_heading(facts, job) for job in jobs]
+    headings = [_choose_heading(facts, job) for job in jobs]
     sizes = Counter(headings)
     groups: dict[Heading, list[JobFacts]] = {}
     for job, heading in sorted(zip(jobs, headings, strict=True), key=lambda pair: not pair[0].urgent):
@@ -61,23 +58,23 @@ def _grouped(facts: Facts) -> dict[Heading, list[JobFacts]]:
         groups.setdefault(shared, []).append(job)
 
     def rank(heading: Heading) -> tuple[bool, int, bool]:
-        gravity = -1 if heading.standing is None else _GRAVITY[heading.standing]
-        return not groups[heading][0].urgent, gravity, not heading.cause
+        severity = -1 if heading.standing is None else _SEVERITY_RANKS[heading.standing]
+        return not groups[heading][0].urgent, severity, not heading.cause
 
     return {heading: groups[heading] for heading in sorted(groups, key=rank)}
 
 
-def _heading(facts: Facts, job: JobFacts) -> Heading:
-    outage, standing = job.subject.outage, headline(facts, job).standing
-    if not job.broken or standing in (Standing.FLAPPING, Standing.TAKEN):
-        return Heading(standing)
+def _choose_heading(facts: Facts, job: JobFacts) -> Heading:
+    outage, condition = job.subject.outage, headline(facts, job).standing
+    if not job.broken or condition in (Standing.FLAPPING, Standing.TAKEN):
+        return Heading(condition)
     if outage.node:
         return Heading(node=outage.node, presence=job.presence)
-    return Heading(standing, outage.cause if outage.problem is Problem.FAILED else "")
+    return Heading(condition, outage.cause if outage.problem is Problem.FAILED else "")
 
 
-def _faults(facts: Facts) -> list[JobFacts]:
-    """Return the faults of the cluster, those that last first."""
+def _cluster_faults(facts: Facts) -> list[JobFacts]:
+    """Return the cluster faults in the message, unresolved faults first."""
     return sorted((job for job in facts.jobs if not job.subject.outage.of_job), key=is_well)
 
 
@@ -85,27 +82,31 @@ def _faults(facts: Facts) -> list[JobFacts]:
 
 
 def summary(facts: Facts, *, brief: bool) -> str:
-    """Return the subject of the message. A `brief` one says less of each group, so that all of them fit."""
-    groups, more = _grouped(facts), facts.notification.more
+    """Return the subject line. With `brief`, say less about each group, so that all groups fit."""
+    groups, more = _group_jobs(facts), facts.notification.more
     nodes = {heading.node for heading in groups} - {""}
-    faults = [fault for fault in _faults(facts) if fault.subject.outage.node not in nodes]
+    # The alarm about an absent node is left out if a group's heading already names that node.
+    faults = [fault for fault in _cluster_faults(facts) if fault.subject.outage.node not in nodes]
     alarms = [fault_title(fault) for fault in faults[:2]]
     if len(faults) > 2:
         alarms[1] = counted(len(faults) - 1, "more alarm")
-    parts = [_part(facts, heading, jobs, brief=brief) for heading, jobs in groups.items()]
+    parts = [_summarize_group(facts, heading, jobs, brief=brief) for heading, jobs in groups.items()]
     urgent = sum(jobs[0].urgent for jobs in groups.values())
-    lasting = len(faults) > 0 and not is_well(faults[0])
-    place = urgent if lasting else len(parts)
-    return "; ".join([*parts[:place], *alarms, *parts[place:], *([counted(more, "more job")] if more else ())])
+    has_open_fault = len(faults) > 0 and not is_well(faults[0])
+    index = urgent if has_open_fault else len(parts)
+    return "; ".join([*parts[:index], *alarms, *parts[index:], *([counted(more, "more job")] if more else ())])
 
 
-def _part(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], *, brief: bool) -> str:
-    """Say what one group of jobs does."""
+def _summarize_group(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], *, brief: bool) -> str:
+    """Return the part of the subject line about one group of jobs."""
     first, number = jobs[0], counted(len(jobs), "job")
-    names = ", ".join(job.subject.name for job in jobs[:_NAMED]) + (" …" if len(jobs) > _NAMED else "")
+    names = ", ".join(job.subject.name for job in jobs[:_MAX_JOBS_IN_TITLE])
+    if len(jobs) > _MAX_JOBS_IN_TITLE:
+        names += " …"
     among = f", among them {first.subject.name}" if first.urgent else ""
     if heading.standing is None:
-        return f"{_title(heading)}: {number + ' affected' + among if len(jobs) > 1 else names + ' is affected'}"
+        affected = f"{number} affected{among}" if len(jobs) > 1 else f"{names} is affected"
+        return f"{_format_heading(heading)}: {affected}"
     if len(jobs) == 1:
         return f"{names} {heading.standing.one}" if brief else headline(facts, first)._replace(reason="").of(names)
     if heading.cause:
@@ -113,9 +114,9 @@ def _part(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], *, brief: bo
     return f"{number} {heading.standing.several}{among if brief else f': {names}'}"
 
 
-def _title(heading: Heading) -> str:
+def _format_heading(heading: Heading) -> str:
     if heading.standing is None:
-        return f"{heading.node} {_ABSENCES[heading.presence]}"
+        return f"{heading.node} {_PRESENCE_PHRASES[heading.presence]}"
     return f"{heading.standing.title}: {heading.cause}" if heading.cause else heading.standing.title
 
 
@@ -123,15 +124,15 @@ def _title(heading: Heading) -> str:
 
 
 def sections(facts: Facts) -> Iterator[Section]:
-    """Yield the lists, the one that matters most first, and then details."""
-    groups, more = _grouped(facts), facts.notification.more
+    """Yield the lists of jobs and the cluster faults, most important first, and then the details of some jobs."""
+    groups, more = _group_jobs(facts), facts.notification.more
     jobs = [job for group in groups.values() for job in group]
-    described = _described(facts, jobs)
+    described = _select_detailed_jobs(facts, jobs)
     linked = [job for job in jobs if job.may_be_taken and job not in described][:MAX_LINKED]
-    lists = [_list(facts, heading, group, linked) for heading, group in groups.items()]
+    lists = [_group_section(facts, heading, group, linked) for heading, group in groups.items()]
     urgent = sum(group[0].urgent for group in groups.values())
     yield from lists[:urgent]
-    yield from (fault_details(facts, fault, fault_title(fault)) for fault in _faults(facts))
+    yield from (fault_details(facts, fault, fault_title(fault)) for fault in _cluster_faults(facts))
     yield from lists[urgent:]
     if more:
         yield Section(text=f"{more} more {'job is' if more == 1 else 'jobs are'} affected.")
@@ -141,18 +142,19 @@ def sections(facts: Facts) -> Iterator[Section]:
         yield Section("For each job", facts=(("To see it", "dkron job show NAME"), *commands("NAME")))
 
 
-def _described(facts: Facts, jobs: Sequence[JobFacts]) -> list[JobFacts]:
-    """Return the jobs that get details. Unless they are urgent, those that failed in the same way need none."""
+def _select_detailed_jobs(facts: Facts, jobs: Sequence[JobFacts]) -> list[JobFacts]:
+    """Return the jobs that get details. Of jobs that failed in the same way, only the first does, unless the others are
+    urgent, were edited or have notes."""
     different: dict[object, JobFacts] = {}
     for job in jobs:
         if job.detailed and not job.subject.ended and (job.urgent or not job.subject.outage.node):
-            own = job.urgent or job.changes or (job.job is not None and job.job.notes)
-            different.setdefault(job.subject.name if own else (describe(job, facts.now).reason, job.output), job)
+            is_special = job.urgent or job.changes or (job.job is not None and job.job.notes)
+            different.setdefault(job.subject.name if is_special else (describe(job, facts.now).reason, job.output), job)
     return [*different.values()]
 
 
-def _list(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], linked: Sequence[JobFacts]) -> Section:
-    lines = [_line(facts, heading, job) for job in jobs[:MAX_LISTED]]
+def _group_section(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], linked: Sequence[JobFacts]) -> Section:
+    lines = [_format_job_line(facts, heading, job) for job in jobs[:MAX_LISTED]]
     if len(jobs) > MAX_LISTED:
         lines.append(f"and {len(jobs) - MAX_LISTED} more")
     advice = ""
@@ -160,22 +162,22 @@ def _list(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], linked: Sequ
         advice = NOT_REPEATED if heading.presence is Presence.BACK else node_advice(heading.node, heading.presence)
     elif heading.standing is Standing.WELL:
         advice = recovery_advice(facts, jobs)
-    links = tuple(_link(facts, job) for job in jobs if job in linked) if facts.public_url else ()
-    return Section(_title(heading), items=tuple(lines), advice=advice, links=links)
+    links = tuple(_job_link(facts, job) for job in jobs if job in linked) if facts.public_url else ()
+    return Section(_format_heading(heading), items=tuple(lines), advice=advice, links=links)
 
 
-def _line(facts: Facts, heading: Heading, job: JobFacts) -> str:
-    """Say how one job stands, and what else people need to know of it."""
-    words, name = headline(facts, job), job.subject.name + (" (urgent)" if job.urgent else "")
-    reason = one_line(words.reason, _REASON)
+def _format_job_line(facts: Facts, heading: Heading, job: JobFacts) -> str:
+    """Return a job's line in a list: its headline, who has acknowledged it, which jobs it blocks, and its owner."""
+    description, name = headline(facts, job), job.subject.name + (" (urgent)" if job.urgent else "")
+    reason = one_line(description.reason, _MAX_REASON_CHARS)
     if heading.node:
-        words, reason = describe(job, facts.now), ""
+        description, reason = describe(job, facts.now), ""
         name = f"{clock(job.job, facts.now)(job.subject.outage.since)}: {name}"
-    whose = owner(job.job) if job.job is not None and job.broken else ""
-    remarks = remark(facts, job), waiting(job), whose and f"owner: {whose}"
-    return "; ".join(filter(None, (words._replace(reason=reason).of(name), *remarks)))
+    owner_text = owner(job.job) if job.job is not None and job.broken else ""
+    remarks = remark(facts, job), waiting(job), owner_text and f"owner: {owner_text}"
+    return "; ".join(filter(None, (description._replace(reason=reason).of(name), *remarks)))
 
 
-def _link(facts: Facts, job: JobFacts) -> Link:
+def _job_link(facts: Facts, job: JobFacts) -> Link:
     name = job.subject.name
     return Link(f"Take {name}", job.take_url) if job.take_url else Link(f"Open {name}", job_url(facts, job))

@@ -1,4 +1,6 @@
-"""Writes the message of a notification, for people and as JSON."""
+"""Turns the facts about a notification into a message for users, and into a JSON payload for web hooks.
+
+A notification has one *subject* for each job or cluster alarm that it is about."""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.missing_nodes import listed
 from dkronpy.core.schedule.wording import clock, span
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.details import details, job_url, notes
 from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence, topic
 from dkronpy.features.alerts.messages.faults import fault_details, fault_title, is_well
@@ -22,55 +24,55 @@ from dkronpy.features.alerts.messages.several import sections, summary
 from dkronpy.features.alerts.state.patterns import BRIEF, CLOSE, IN_A_ROW
 from dkronpy.features.alerts.state.timing import SPACING
 
-# ---- Writes the message of a notification from its facts.
+# ---- The message for users.
 
 DELAYED: Final = 300 * SECOND
-"""A message that is sent this much later than it was made says so."""
-_DIVERSIONS: Final = 3
-"""How many of the receivers that could not be told a message names."""
+"""A message mentions its delay if it is sent this long after its notification was created."""
+_MAX_FALLBACK_NOTES: Final = 3
 
 
 def write(facts: Facts) -> Message:
-    """Return the message."""
-    alone = facts.alone
-    parts = [*sections(facts)] if alone is None else [*_about(facts, alone)]
-    if facts.public_url and (alone is None or not alone.subject.outage.of_job):
+    only = facts.alone
+    if only is None:
+        parts = [*sections(facts)]
+    elif only.subject.outage.of_job:
+        parts = [*details(facts, only)]
+    else:
+        parts = [fault_details(facts, only)]
+    if facts.public_url and (only is None or not only.subject.outage.of_job):
         parts.append(Section(links=(Link("Dashboard", job_url(facts, None)),)))
     good = all(headline(facts, job).standing.good if job.subject.outage.of_job else is_well(job) for job in facts.jobs)
-    return Message(title(facts), Tone.GOOD if good else Tone.BAD, tuple(parts), tuple(_notes(facts)))
+    return Message(title(facts), Tone.GOOD if good else Tone.BAD, tuple(parts), tuple(_write_notes(facts)))
 
 
 def title(facts: Facts) -> str:
-    """Return the subject of the message."""
-    alone, marks = facts.alone, _marks(facts)
-    if alone is None:
+    only, marks = facts.alone, _title_prefix(facts)
+    if only is None:
         full = marks + summary(facts, brief=False)
         return full if len(full) <= MAX_SUBJECT else marks + summary(facts, brief=True)
-    of_job = alone.subject.outage.of_job
-    return marks + (headline(facts, alone).of(alone.subject.name) if of_job else fault_title(alone))
+    of_job = only.subject.outage.of_job
+    return marks + (headline(facts, only).of(only.subject.name) if of_job else fault_title(only))
 
 
-def _marks(facts: Facts) -> str:
-    """Return what stands before the subject, such as `Urgent: `."""
-    untaken = [facts.occasion(job) is Occasion.ESCALATED and job.taken_by is None for job in facts.jobs if job.broken]
+def _title_prefix(facts: Facts) -> str:
+    """Return the prefix of the title, such as `Urgent: `."""
+    unacknowledged = [
+        facts.occasion(job) is Occasion.ESCALATED and job.taken_by is None for job in facts.jobs if job.broken
+    ]
     marks = {
         "urgent": any(job.urgent for job in facts.jobs),
-        "not taken": len(untaken) > 0 and all(untaken),
+        "not taken": len(unacknowledged) > 0 and all(unacknowledged),
         "digest": facts.notification.digest,
     }
     prefix = ", ".join(mark for mark, applies in marks.items() if applies)
     return prefix and f"{prefix.capitalize()}: "
 
 
-def _about(facts: Facts, job: JobFacts) -> Iterator[Section]:
-    return details(facts, job) if job.subject.outage.of_job else iter([fault_details(facts, job)])
-
-
-def _notes(facts: Facts) -> Iterator[str]:
-    """Return remarks about the message itself."""
+def _write_notes(facts: Facts) -> Iterator[str]:
+    """Yield the footnotes, which are about the message itself."""
     notification = facts.notification
-    yield from _diverted(facts)
-    yield from _unsaid(facts)
+    yield from _fallback_notes(facts)
+    yield from _suppression_notes(facts)
     if notification.digest:
         yield "This digest covers the time when the channel was quiet."
     elif facts.now - notification.made > DELAYED:
@@ -90,20 +92,20 @@ def _notes(facts: Facts) -> Iterator[str]:
         yield "Some details are missing, because the store or the history could not be read."
 
 
-def _diverted(facts: Facts) -> Iterator[str]:
-    """Say who should have been told in place of this channel, and why they were not."""
+def _fallback_notes(facts: Facts) -> Iterator[str]:
+    """Yield notes that name the channels for which this channel is the fallback, and why they were not notified."""
     names: dict[tuple[str, str], list[str]] = {}
     for subject in (job.subject for job in facts.jobs if job.subject.instead_of):
         names.setdefault((subject.instead_of, subject.undelivered), []).append(subject.name)
-    for (channel, why), about in [*names.items()][:_DIVERSIONS]:
+    for (channel, why), about in [*names.items()][:_MAX_FALLBACK_NOTES]:
         receiver = "the owner" if channel == OWNER else channel
         yield f"{listed(about, 'is', 'are')} reported here because {receiver} could not be told: {why.rstrip('.')}."
-    if len(names) > _DIVERSIONS:
-        yield f"{counted(len(names) - _DIVERSIONS, 'more receiver')} could not be told either."
+    if len(names) > _MAX_FALLBACK_NOTES:
+        yield f"{counted(len(names) - _MAX_FALLBACK_NOTES, 'more receiver')} could not be told either."
 
 
-def _unsaid(facts: Facts) -> Iterator[str]:
-    """Say what the receiver will hear of late or never, so that nobody takes silence for health."""
+def _suppression_notes(facts: Facts) -> Iterator[str]:
+    """Yield notes about messages that will be delayed or left out, so that nobody mistakes their absence for health."""
     flapping = [job.subject.name for job in facts.jobs if headline(facts, job).standing is Standing.FLAPPING]
     broken = [job for job in facts.jobs if job.broken and job.subject.flapping is None]
     if flapping:
@@ -128,27 +130,27 @@ def _unsaid(facts: Facts) -> Iterator[str]:
 
 
 def payload(id: str, facts: Facts, message: Message) -> dict[str, Any]:
-    """Return everything that the notification says. Times are RFC 3339 in UTC, or None."""
-    notification, alone = facts.notification, facts.alone
+    """Return the notification as JSON data. Times are RFC 3339 in UTC, or None."""
+    notification, only = facts.notification, facts.alone
     return {
         "id": id,
-        "event": _event(facts),
+        "event": _event_name(facts),
         "topic": topic(notification) or id,
         "channel": notification.channel,
         "title": message.title,
         "text": as_text(message),
-        "url": job_url(facts, alone),
-        "job": "" if alone is None else alone.subject.name,
-        "jobs": [_job(facts, job) for job in facts.jobs],
+        "url": job_url(facts, only),
+        "job": "" if only is None else only.subject.name,
+        "jobs": [_job_json(facts, job) for job in facts.jobs],
         "more": notification.more,
         "made_at": rfc3339(notification.made),
         "urgent": any(job.urgent for job in facts.jobs),
         "digest": notification.digest,
-        "take_url": "" if alone is None else alone.take_url,
+        "take_url": "" if only is None else only.take_url,
     }
 
 
-def _event(facts: Facts) -> str:
+def _event_name(facts: Facts) -> str:
     if facts.jobs[0].subject.outage.problem is Problem.TEST:
         return "test"
     if all(job.subject.ended for job in facts.jobs):
@@ -156,7 +158,7 @@ def _event(facts: Facts) -> str:
     return "reminder" if facts.notification.reminder else "failure"
 
 
-def _job(facts: Facts, job: JobFacts) -> dict[str, Any]:
+def _job_json(facts: Facts, job: JobFacts) -> dict[str, Any]:
     subject, outage, definition = job.subject, job.subject.outage, job.job
     return {
         "name": subject.name,
@@ -173,35 +175,35 @@ def _job(facts: Facts, job: JobFacts) -> dict[str, Any]:
         "cause": outage.cause,
         "away_node": outage.node,
         "since": rfc3339(outage.since),
-        "ended_at": _time(outage.ended),
+        "ended_at": _format_time(outage.ended),
         "count": outage.count,
-        "flapping": None if subject.flapping is None else _flapping(subject.flapping),
-        "trend": None if subject.trend is None else _trend(subject.trend),
+        "flapping": None if subject.flapping is None else _flapping_json(subject.flapping),
+        "trend": None if subject.trend is None else _trend_json(subject.trend),
         "blocked": [*job.blocked],
         "blocked_by": outage.blocked_by,
         "instead_of": subject.instead_of,
         "undelivered": subject.undelivered,
-        "executions": [_execution(execution) for execution in job.run],
+        "executions": [_execution_json(execution) for execution in job.run],
         "output": job.output,
         "url": job_url(facts, job),
         "take_url": job.take_url,
     }
 
 
-def _flapping(flapping: Flapping) -> dict[str, Any]:
+def _flapping_json(flapping: Flapping) -> dict[str, Any]:
     return {
         "since": rfc3339(flapping.since),
-        "ended_at": _time(flapping.ended),
+        "ended_at": _format_time(flapping.ended),
         "failures": flapping.failures,
         "runs": flapping.runs,
     }
 
 
-def _trend(trend: Trend) -> dict[str, Any]:
+def _trend_json(trend: Trend) -> dict[str, Any]:
     return {"since": rfc3339(trend.since), "first_seconds": trend.first / SECOND, "last_seconds": trend.last / SECOND}
 
 
-def _execution(execution: Execution) -> dict[str, Any]:
+def _execution_json(execution: Execution) -> dict[str, Any]:
     """Return the execution with the names that it has in the API."""
     return {
         "id": execution.id,
@@ -211,11 +213,11 @@ def _execution(execution: Execution) -> dict[str, Any]:
         "reason": execution.reason,
         "error": execution.error,
         "exit_code": execution.exit_code,
-        "fire_time": _time(execution.fire),
-        "started_at": _time(execution.started),
-        "finished_at": _time(execution.finished),
+        "fire_time": _format_time(execution.fire),
+        "started_at": _format_time(execution.started),
+        "finished_at": _format_time(execution.finished),
     }
 
 
-def _time(ns: int | None) -> str | None:
-    return rfc3339(ns) if ns else None
+def _format_time(time: TimeNs | None) -> str | None:
+    return rfc3339(time) if time else None

@@ -1,4 +1,4 @@
-"""Channels: where notifications go."""
+"""Defines and validates channels. A channel is a destination for notifications: mail, a chat, a pager or a web hook."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from dkronpy.core.options.options import OptionReader
 from dkronpy.core.options.processors import NOTIFIERS, Problems
 from dkronpy.core.values.document import Document, written_fields
 from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.channel_kinds import KINDS
 from dkronpy.features.alerts.model.channel_services import (
     MAX_URL,
@@ -31,43 +32,43 @@ from dkronpy.features.alerts.model.channel_services import (
 
 MAX_RULES: Final = 50
 MAX_RECEIVERS: Final = 50
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
+_CONTROL_CHAR_PATTERN: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
 MAIL_ADDRESS: Final = re.compile(r"[^\s@,;:<>()\"\[\]\\]+@[^\s@,;:<>()\"\\]+")
-_NAMED_ADDRESS: Final = re.compile(r"[^<>]*<([^<>]*)>")
-_HOST: Final = re.compile(r"[A-Za-z0-9_.-]+")
-_TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
-"""A token of HTTP: a method, or the name of a header."""
+_NAMED_ADDRESS_PATTERN: Final = re.compile(r"[^<>]*<([^<>]*)>")
+_HOST_PATTERN: Final = re.compile(r"[A-Za-z0-9_.-]+")
+_HTTP_TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
+"""Matches an HTTP token, which is the syntax of methods and header names."""
 _PAGING_SCHEMES: Final = ("pagerduty://", "opsgenie://", "jira://")
-_SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://.", re.DOTALL)
+_URL_SCHEME_PATTERN: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://.", re.DOTALL)
 
 
-def _line(text: str) -> str:
-    if _CONTROL.search(text):
+def _check_line(text: str) -> str:
+    if _CONTROL_CHAR_PATTERN.search(text):
         raise ValueError("contains a line break or another control character: remove it")
     return text
 
 
-def _address(text: str) -> str:
-    if not MAIL_ADDRESS.fullmatch(_line(text)):
+def _check_address(text: str) -> str:
+    if not MAIL_ADDRESS.fullmatch(_check_line(text)):
         raise ValueError(f"{text[:80]!r} is not a mail address: write one such as ops@example.com")
     return text
 
 
-def _not_empty(receivers: tuple[str, ...]) -> tuple[str, ...]:
+def _check_not_empty(receivers: tuple[str, ...]) -> tuple[str, ...]:
     if not receivers:
         raise ValueError("is empty: write at least one address")
     return receivers
 
 
-def _sender(text: str) -> str:
-    named = _NAMED_ADDRESS.fullmatch(_line(text))
+def _check_sender(text: str) -> str:
+    named = _NAMED_ADDRESS_PATTERN.fullmatch(_check_line(text))
     if text and not MAIL_ADDRESS.fullmatch(named[1] if named else text):
         raise ValueError(f"{text[:80]!r} is not a sender: write dkron@example.com or Dkron <dkron@example.com>")
     return text
 
 
-def _host(text: str) -> str:
-    if text and not _HOST.fullmatch(text):
+def _check_host(text: str) -> str:
+    if text and not _HOST_PATTERN.fullmatch(text):
         try:
             ip_address(text)
         except ValueError:
@@ -76,20 +77,20 @@ def _host(text: str) -> str:
     return text
 
 
-def _apprise(text: str) -> str:
-    if text and not _SCHEME.match(_line(text)):
+def _check_apprise_url(text: str) -> str:
+    if text and not _URL_SCHEME_PATTERN.match(_check_line(text)):
         raise ValueError("is not a URL of Apprise: write one such as slack://TOKEN/#channel or ntfy://topic")
     return text
 
 
-def _method(text: str) -> str:
-    if not _TOKEN.fullmatch(text):
+def _check_method(text: str) -> str:
+    if not _HTTP_TOKEN_PATTERN.fullmatch(text):
         raise ValueError(f"{text[:80]!r} is not an HTTP method: write one such as POST")
     return text.upper()
 
 
-def _header_name(text: str) -> str:
-    if not _TOKEN.fullmatch(text):
+def _check_header_name(text: str) -> str:
+    if not _HTTP_TOKEN_PATTERN.fullmatch(text):
         raise ValueError(f"{text[:80]!r} is not the name of a header: write one such as Authorization")
     return text
 
@@ -105,45 +106,49 @@ class Encryption(StrEnum):
 
 
 class Mail(Document, frozen=True, gc=False, omit_defaults=True):
-    """Mail by SMTP. Without a `host`, the servers' `mail-…` settings name the mail server and the login. These never
-    apply to another host."""
+    """The settings of a mail channel. Without a `host`, the agent's `mail-…` settings provide the mail server and the
+    login. That login is never sent to another host."""
 
     to: Annotated[
-        List[Annotated[Text, AfterValidator(_address)]], Field(max_length=MAX_RECEIVERS), AfterValidator(_not_empty)
+        List[Annotated[Text, AfterValidator(_check_address)]],
+        Field(max_length=MAX_RECEIVERS),
+        AfterValidator(_check_not_empty),
     ]
     """The receivers' addresses."""
-    host: Annotated[Text, AfterValidator(_host)] = ""
+    host: Annotated[Text, AfterValidator(_check_host)] = ""
     """The mail server. Empty: that of the servers' settings."""
     port: Annotated[int, Field(ge=0, le=65535)] = 0
     """0: the usual port for the encryption."""
     encryption: Annotated[Encryption, CHOICE] = Encryption.AUTO
     """`auto` is STARTTLS if the server offers it, and TLS on port 465."""
-    username: Annotated[Text, AfterValidator(_line)] = ""
+    username: Annotated[Text, AfterValidator(_check_line)] = ""
     password: Text = ""
     """Secret."""
-    sender: Annotated[Text, AfterValidator(_sender)] = ""
+    sender: Annotated[Text, AfterValidator(_check_sender)] = ""
     """Empty: that of the servers' settings."""
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Take addresses alone: `ops@example.com`, or a list of them."""
+        """Accept one address, or a list of addresses, as the short form."""
         if isinstance(data, dict) and isinstance(data.get("to"), str):
             return {**cast("dict[str, Any]", data), "to": [data["to"]]}
-        return {"to": [data]} if isinstance(data, str) else {"to": data} if isinstance(data, list) else data
+        if isinstance(data, str):
+            return {"to": [data]}
+        return {"to": data} if isinstance(data, list) else data
 
 
 Headers = Annotated[
-    dict[Annotated[Key, AfterValidator(_header_name)], Annotated[Text, AfterValidator(_line)]],
+    dict[Annotated[Key, AfterValidator(_check_header_name)], Annotated[Text, AfterValidator(_check_line)]],
     Field(max_length=MAX_ENTRIES),
 ]
 
 
 class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
-    """An HTTP request."""
+    """The settings of a channel that sends each message as an HTTP request."""
 
     url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(checked_url)]
     """Secret, because many services put a token into it."""
-    method: Annotated[Text, AfterValidator(_method)] = "POST"
+    method: Annotated[Text, AfterValidator(_check_method)] = "POST"
     headers: Headers = {}
     """Secret."""
     body: Value = ""
@@ -151,7 +156,7 @@ class Webhook(Document, frozen=True, gc=False, omit_defaults=True):
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Take a URL alone."""
+        """Accept a URL as the short form."""
         return {"url": data} if isinstance(data, str) else data
 
 
@@ -172,7 +177,7 @@ class Rule(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class Receives(StrEnum):
-    """What a channel is told, whichever other channels are."""
+    """Which notifications a channel gets in addition to the channels that are responsible for a job."""
 
     URGENT = "urgent"
     """Everything about urgent jobs, and urgent alarms."""
@@ -181,12 +186,12 @@ class Receives(StrEnum):
 
 
 class Channel(Document, frozen=True, gc=False, omit_defaults=True):
-    """A way to tell people. It has the field of exactly one of the `KINDS`."""
+    """A destination for notifications. Exactly one of the fields that `CHANNEL_KINDS` names is set."""
 
     description: Text = ""
     mail: Mail | None = None
     webhook: Webhook | None = None
-    apprise: Annotated[str, Field(max_length=MAX_URL), AfterValidator(_apprise)] = ""
+    apprise: Annotated[str, Field(max_length=MAX_URL), AfterValidator(_check_apprise_url)] = ""
     """The URL of a service, as Apprise writes it. Secret."""
     notifier: Text = ""
     """The name of a notifier from a package that all servers have."""
@@ -232,12 +237,12 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def kind(self) -> str:
-        """Return which of the `KINDS` it is."""
+        """The channel's key in `CHANNEL_KINDS`, such as `mail`."""
         return next((kind for kind in KINDS if getattr(self, kind)), "apprise")
 
     @property
     def keeps_incidents(self) -> bool:
-        """Whether its service keeps an incident open for each job, until it is told that it is over."""
+        """Whether the channel is a paging service, which keeps an incident open for each job until it is resolved."""
         return KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(_PAGING_SCHEMES)
 
     @property
@@ -248,13 +253,13 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 def record_in(name: str) -> type[Document] | None:
-    """Return the type of the record in a channel's field, if it has one."""
+    """Return the record type of a field of `Channel`, such as `Mail` for `mail`, or None for a plain field."""
     types = (part for field in written_fields(Channel) if field.name == name for part in get_args(field.type))
     return next((part for part in types if isinstance(part, type) and issubclass(part, Document)), None)
 
 
 def notifier_fault(name: str) -> str:
-    """Return why this server can't use a notifier, and the fix; an empty text if it can."""
+    """Return why this server can't use a notifier plug-in and how to fix that, or "" if it can."""
     if name in NOTIFIERS.known:
         return ""
     others = f"write one of {', '.join(sorted(NOTIFIERS.known))}, or " if NOTIFIERS.known else ""
@@ -272,11 +277,11 @@ def notifier_problems(name: str, config: Mapping[str, str]) -> Problems:
 
 
 class ChannelRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A channel in the store. `channel` lacks the secrets: only `sealed` contains them, and `Channels.opened` returns
-    the complete channel. `secrets` names their fields. `since` in ns."""
+    """A stored channel, which was last changed at `since` by the user `by`. `channel` lacks the secrets: `sealed` holds
+    them encrypted, and `secrets` names their fields. `ChannelWriter.decrypt_channel` returns the complete channel."""
 
     channel: Channel
     sealed: str = ""
-    since: int = 0
+    since: TimeNs = 0
     by: str = ""
     secrets: tuple[str, ...] = ()

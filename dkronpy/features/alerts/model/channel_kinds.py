@@ -1,7 +1,7 @@
-"""The kinds of channels, and what users enter for each.
+"""Lists the kinds of notification channels, and the values that users enter for each.
 
-Secrets, the options of `dkron channel set`, what commands show and the dashboard's form follow from `KINDS`. Each kind
-also has a field in `Channel`, which checks and stores the values, and a module in `notify/kinds`, which delivers.
+The secret fields, the options and output of `dkron channel`, and the dashboard's form are derived from `CHANNEL_KINDS`.
+Each kind also has a field in `Channel`, and a module in `features/alerts/messages/transports`.
 
 Commands load this module when they start, so it only uses the standard library."""
 
@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 
 class ChannelInput(NamedTuple):
-    """Something that users enter. `path` is its field in a channel, `flag` and `metavar` are for the command line."""
+    """One value that users enter. `path` is its field in a channel. `flag` and `metavar` are for the command line."""
 
     path: str
     label: str
@@ -21,38 +21,38 @@ class ChannelInput(NamedTuple):
     metavar: str | None
     help: str = ""
     type: Literal["text", "url", "number", "choice", "items", "lines", "pairs", "notifier", "options"] = "text"
-    """`items` is a list of texts, `lines` a longer text, and `pairs` are texts by name. `options` are those of the
-    `notifier`, which says which of them are secret."""
+    """`items` is a list of strings, `lines` is multi-line text, and `pairs` maps names to strings. `options` are the
+    options of a notifier plug-in, which declares itself which of them are secret."""
     choices: Mapping[str, str] = {}
     """The label of each choice."""
     default: str = ""
-    """What applies without a value, in words."""
+    """A description of the default, for help texts."""
     secret: bool = False
 
     def value_in(self, channel: Mapping[str, Any]) -> Any:
-        """Return the value in a channel's JSON; None if it has none."""
+        """Return this input's value in a channel's JSON, or None."""
         outer, _, field = self.path.partition(".")
         value = channel.get(outer)
         return value.get(field) if field and value is not None else value
 
 
 class ChannelKind(NamedTuple):
-    """A kind of channel. Its first input says where messages go, and every channel of the kind has it. Secrets are only
-    kept while the channel's server stays the same."""
+    """A kind of channel. Its first input is required, and says where messages go."""
 
     title: str
     inputs: tuple[ChannelInput, ...]
     target: Callable[[Any], str] = str
-    """Returns what everybody may see of the first input. If that is secret, the result is stored in its place, and
-    must be its own target."""
+    """Returns the public part of the first input, such as a URL's host. If the input is secret, the result is stored in
+    its place, so applying the function to its own result must change nothing."""
     server: Callable[[Mapping[str, Any]], str] | None = None
-    """Returns who gets the secrets of a channel, from its JSON without them. None: its target."""
+    """Returns the server that receives the secrets, given the channel's public JSON. None means the target. An edit
+    that changes this server must enter the secrets again."""
     offer: str = ""
-    """How the form offers the kind, if its title says too little."""
+    """The label in the dashboard's list of kinds, if the title is not clear enough."""
     keeps_incidents: bool = False
-    """Whether the service keeps an incident open for each job, until it is told that it is over."""
+    """Whether the service keeps an incident open for each job until it is resolved."""
     notice: str = ""
-    """A warning for everybody who has such a channel, also through Apprise."""
+    """A warning for all users of this service, also if they reach it through the Apprise library."""
 
 
 def _origin(url: str) -> str:
@@ -73,65 +73,65 @@ def _mail_server(channel: Mapping[str, Any]) -> str:
 
 
 def _notifier_with_options(channel: Mapping[str, Any]) -> str:
-    """Any option may say where the secrets go."""
+    """Identify a plug-in's server by all its public options, because any option may decide where the secrets go."""
     options = (f"{name}={text}" for name, text in sorted(channel["notifier_config"].items()))
     return " ".join((channel["notifier"], *options))
 
 
-def _by_url(name: str, title: str, help: str, *, keeps_incidents: bool = False) -> ChannelKind:
+def _url_kind(name: str, title: str, help: str, *, keeps_incidents: bool = False) -> ChannelKind:
     """Return a kind that needs only a URL."""
     url = ChannelInput(name, "URL", f"--{name}", "URL", help, "url", secret=True)
     return ChannelKind(title, (url,), _origin, keeps_incidents=keeps_incidents)
 
 
-def _by_key(
+def _paging_kind(
     name: str,
     title: str,
     label: str,
     help: str,
     *,
     servers: str = "us, eu or a URL",
-    usual: str = "us",
+    default_server: str = "us",
     notice: str = "",
 ) -> ChannelKind:
-    """Return the kind of a paging service. `servers` says which it has, and `usual` is the default one."""
+    """Return the kind of a paging service. `servers` is the help text for its server input."""
     inputs = (
         ChannelInput(f"{name}.key", label, f"--{name}", "KEY", help, secret=True),
-        ChannelInput(f"{name}.server", "Server", f"--{name}-server", "SERVER", servers, default=usual),
+        ChannelInput(f"{name}.server", "Server", f"--{name}-server", "SERVER", servers, default=default_server),
     )
 
     def target(_key: str) -> str:
         return title
 
     def server(channel: Mapping[str, Any]) -> str:
-        return channel[name]["server"] or usual
+        return channel[name]["server"] or default_server
 
     return ChannelKind(title, inputs, target, server, keeps_incidents=True, notice=notice)
 
 
 JSM_SERVER: Final = "https://api.atlassian.com/jsm/ops/integration"
-_OF_SETTINGS: Final = "that of the servers' settings"
-_ENCRYPTIONS: Final = {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}
+_FROM_SETTINGS_HELP: Final = "that of the servers' settings"
+_TLS_LABELS: Final = {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}
 
 KINDS: Final[Mapping[str, ChannelKind]] = {
     "mail": ChannelKind(
         "Mail",
         (
             ChannelInput("mail.to", "Receivers", "--mail", "ADDRESS", "mail to these addresses", "items"),
-            ChannelInput("mail.host", "Mail server", "--host", "HOST", default=_OF_SETTINGS),
+            ChannelInput("mail.host", "Mail server", "--host", "HOST", default=_FROM_SETTINGS_HELP),
             ChannelInput("mail.port", "Port", "--port", "PORT", "0 is the usual port for the encryption", "number"),
-            ChannelInput("mail.encryption", "Encryption", "--encryption", None, type="choice", choices=_ENCRYPTIONS),
-            ChannelInput("mail.sender", "Sender", "--sender", "ADDRESS", default=_OF_SETTINGS),
+            ChannelInput("mail.encryption", "Encryption", "--encryption", None, type="choice", choices=_TLS_LABELS),
+            ChannelInput("mail.sender", "Sender", "--sender", "ADDRESS", default=_FROM_SETTINGS_HELP),
             ChannelInput("mail.username", "User", "--username", "NAME"),
             ChannelInput("mail.password", "Password", "--password", "PASSWORD", secret=True),
         ),
         target=", ".join,
         server=_mail_server,
     ),
-    "slack": _by_url("slack", "Slack", "an incoming web hook of Slack"),
-    "teams": _by_url("teams", "Teams", "the web hook of a workflow in Microsoft Teams"),
-    "mattermost": _by_url("mattermost", "Mattermost", "an incoming web hook of Mattermost"),
-    "discord": _by_url("discord", "Discord", "a web hook of Discord"),
+    "slack": _url_kind("slack", "Slack", "an incoming web hook of Slack"),
+    "teams": _url_kind("teams", "Teams", "the web hook of a workflow in Microsoft Teams"),
+    "mattermost": _url_kind("mattermost", "Mattermost", "an incoming web hook of Mattermost"),
+    "discord": _url_kind("discord", "Discord", "a web hook of Discord"),
     "ntfy": ChannelKind(
         "ntfy",
         (
@@ -142,16 +142,16 @@ KINDS: Final[Mapping[str, ChannelKind]] = {
         ),
         target=_origin,
     ),
-    "pagerduty": _by_key("pagerduty", "PagerDuty", "Integration key", "an Events API v2 integration of PagerDuty"),
-    "jsm": _by_key(
+    "pagerduty": _paging_kind("pagerduty", "PagerDuty", "Integration key", "an Events API v2 integration of PagerDuty"),
+    "jsm": _paging_kind(
         "jsm", "Jira Service Management", "API key", "an API integration of Jira Service Management",
-        servers="a URL", usual=JSM_SERVER,
+        servers="a URL", default_server=JSM_SERVER,
     ),
-    "opsgenie": _by_key(
+    "opsgenie": _paging_kind(
         "opsgenie", "Opsgenie", "API key", "an API integration of Opsgenie",
         notice="Opsgenie's API ends on 5 April 2027: switch to its successor, Jira Service Management (jsm)",
     ),
-    "alertmanager": _by_url(
+    "alertmanager": _url_kind(
         "alertmanager", "Alertmanager", "an Alertmanager, such as http://alertmanager:9093", keeps_incidents=True
     ),
     "webhook": ChannelKind(
@@ -197,4 +197,4 @@ KINDS: Final[Mapping[str, ChannelKind]] = {
         offer="A notifier of a package",
     ),
 }  # fmt: skip
-"""By the name of the kind's field in `Channel`."""
+"""The keys are the names of the kinds' fields in `Channel`."""

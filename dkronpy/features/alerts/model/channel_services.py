@@ -1,6 +1,6 @@
-"""The addresses and keys of the services that channels reach by HTTP.
+"""Defines and validates the URLs and API keys of the chat and paging services that channels send to.
 
-No error quotes a value, because most of them are secret."""
+No error quotes a value, because most values are secret."""
 
 from __future__ import annotations
 
@@ -18,13 +18,12 @@ MAX_URL: Final = 2000
 
 
 def checked_url(text: str) -> str:
-    """Return a URL of HTTP. Raises ValueError."""
     fix = "write https://host/path or http://host/path"
     if any(char <= " " or char == "\x7f" for char in text):
         raise ValueError(f"contains white space or control characters: {fix}")
     try:
         parts = urlsplit(text)
-        host, _ = parts.hostname, parts.port
+        host, _ = parts.hostname, parts.port  # reading the port validates it
     except ValueError:
         raise ValueError(f"is not a URL: {fix}") from None
     if parts.scheme not in ("http", "https") or not host:
@@ -32,82 +31,82 @@ def checked_url(text: str) -> str:
     return text
 
 
-def _topic_url(text: str) -> str:
+def _check_topic_url(text: str) -> str:
     if not re.fullmatch(r".*/[-\w]{1,64}/?", urlsplit(checked_url(text)).path, re.ASCII):
         raise ValueError("does not end with a topic of 1 to 64 letters, digits, - and _: write https://ntfy.sh/TOPIC")
     return text
 
 
-def _server(text: str) -> str:
+def _check_server(text: str) -> str:
     if text in ("", "us", "eu"):
         return text
     if "://" not in text:
         raise ValueError("is neither a region nor a URL: write us, eu or https://host")
-    return _public_url(text)
+    return _check_public_url(text)
 
 
-def _public_url(text: str) -> str:
+def _check_public_url(text: str) -> str:
     if text and set("@?#") & set(checked_url(text)):
         raise ValueError("has a login or a query, but everybody can read this field: write https://host")
     return text
 
 
-def _matching(pattern: str, fault: str) -> Callable[[str], str]:
-    def checked(text: str) -> str:
+def _pattern_validator(pattern: str, fault: str) -> Callable[[str], str]:
+    def validate(text: str) -> str:
         if not re.fullmatch(pattern, text, re.ASCII):
             raise ValueError(fault)
         return text
 
-    return checked
+    return validate
 
 
-_TOKEN: Final = _matching(r"[-\w]*", "is not an access token: write the one that begins with tk_")
-_INTEGRATION_KEY: Final = _matching(
+_check_token: Final = _pattern_validator(r"[-\w]*", "is not an access token: write the one that begins with tk_")
+_check_integration_key: Final = _pattern_validator(
     r"\w{32}", "is not an integration key: write the 32 characters of an integration of the type Events API v2"
 )
-_API_KEY: Final = _matching(r"[-\w]+", "is not an API key: write that of an integration of the type API")
+_check_api_key: Final = _pattern_validator(r"[-\w]+", "is not an API key: write that of an integration of the type API")
 
 ServiceUrl = Annotated[str, Field(max_length=MAX_URL), AfterValidator(lambda text: text and checked_url(text))]
-"""Empty if the channel is of another kind."""
+"""The URL of a service. It is empty if the channel is of another kind."""
 
 
 class Ntfy(Document, frozen=True, gc=False, omit_defaults=True):
-    """A topic of ntfy."""
+    """A topic of ntfy, a push notification service."""
 
-    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(_topic_url)]
+    url: Annotated[str, Field(min_length=1, max_length=MAX_URL), AfterValidator(_check_topic_url)]
     """The server and the topic. Secret, because whoever knows a topic can often read it."""
-    token: Annotated[Text, AfterValidator(_TOKEN)] = ""
+    token: Annotated[Text, AfterValidator(_check_token)] = ""
     """An access token. Secret."""
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Take a URL alone."""
+        """Accept a URL as the short form."""
         return {"url": data} if isinstance(data, str) else data
 
 
 class Integration(Document, frozen=True, gc=False, omit_defaults=True):
-    """An integration at a paging service."""
+    """The key and server of an integration at a paging service, such as Opsgenie."""
 
-    key: Annotated[Text, AfterValidator(_API_KEY)]
+    key: Annotated[Text, AfterValidator(_check_api_key)]
     """Secret."""
-    server: Annotated[Text, AfterValidator(_server)] = ""
+    server: Annotated[Text, AfterValidator(_check_server)] = ""
     """`us`, `eu` or a URL. Empty: `us`."""
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Take a key alone."""
+        """Accept a key as the short form."""
         return {"key": data} if isinstance(data, str) else data
 
 
 class EventsIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
-    """An integration of the type Events API v2."""
+    """An integration of the type Events API v2 in PagerDuty."""
 
-    key: Annotated[Text, AfterValidator(_INTEGRATION_KEY)]
+    key: Annotated[Text, AfterValidator(_check_integration_key)]
     """Secret."""
 
 
 class JiraIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
     """An integration of the type API in Jira Service Management."""
 
-    server: Annotated[Text, AfterValidator(_public_url)] = ""
+    server: Annotated[Text, AfterValidator(_check_public_url)] = ""
     """A URL. Empty: Atlassian's, which is the same for all regions."""

@@ -1,94 +1,94 @@
-"""Notifications about outages, and the alarms of the cluster.
+"""Defines the stored records of notifications and of cluster alarms.
 
-Everything that is due together becomes one notification per channel and team."""
+The leader combines everything that is due at the same time into one notification for each channel and team. A job's
+team is derived from the access roles that cover the job."""
 
 from __future__ import annotations
 
 import msgspec
 
 from dkronpy.core.model.outage import Flapping, Occasion, Outage, Problem, Trend
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 
 class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What a notification says about one job. `name` is that of the job, or that of an alarm if the problem is a
-    fault of the cluster."""
+    """The entry for one job or one cluster alarm in a notification. `name` is the name of the job or alarm."""
 
     name: str
     outage: Outage
-    """The newest one. If it has ended, `recovery_due` says whether the receiver knew of it."""
+    """The newest outage. If it has ended, its `recovery_due` is positive if the receiver knew of the outage."""
     occasion: Occasion = Occasion.NEWS
     by: str = ""
-    """Who has taken or silenced it, if that is the occasion."""
+    """The user who acknowledged or silenced the failure, if the notification is about that."""
     urgent: bool = False
     owner: str = msgspec.field(default="", name="team")
-    """The job's owner. Within a team, each has a limit of its own."""
+    """The job's owner. A channel's hourly limit applies to each owner in a team separately."""
     flapping: Flapping | None = None
-    """If this is about a job that flaps, or has stopped that."""
+    """Set if the job keeps failing and recovering, or has just stopped doing so."""
     trend: Trend | None = None
-    """If this is about a job that takes longer each day. The outage is then only a stand-in."""
+    """Set if the job takes longer each day. `outage` is then only a placeholder."""
     anew: bool = False
-    """Whether the receiver may still have an incident open for earlier trouble, which this must not join."""
+    """Whether a paging service must open a new incident, because an earlier incident may still be open there."""
     team: str = msgspec.field(default="", name="roles")
-    """The job's team. Teams share no message and no limit."""
+    """The job's team. Different teams never share a notification or an hourly limit."""
     instead_of: str = ""
-    """The channel that should have been told, or `owner`, if a default channel is told in its place."""
+    """The channel (or `owner`) that could not be notified, if this entry goes to a default channel as a fallback."""
     undelivered: str = ""
-    """Why that channel was not told."""
+    """The reason why the channel `instead_of` could not be notified."""
 
     @property
-    def ended(self) -> int:
-        """When (ns) the trouble ended; 0 if it lasts. A job that flaps is in trouble between its outages, too."""
+    def ended(self) -> TimeNs:
+        """The time when the outage ended, or 0. For a flapping job, this is the time when the flapping ended."""
         return self.outage.ended if self.flapping is None else self.flapping.ended
 
     @property
     def is_recovery(self) -> bool:
-        """Whether it only tells the end of trouble that the receiver knew of."""
+        """Whether the entry only reports the end of an outage that the receiver knew of."""
         return self.ended > 0 and self.outage.recovery_due > 0
 
     @property
     def calms(self) -> bool:
-        """Whether it says that the trouble is over, or that somebody works on it."""
         return self.ended > 0 or self.occasion is Occasion.TAKEN
 
     @property
     def key(self) -> str:
-        """What it is about, such as `job backup` or `fault disk/n1`. It names the incident at a paging service."""
+        """An identifier such as `job backup` or `fault disk/n1`. It also names the incident at a paging service."""
         return f"{'fault' if self.outage.problem is Problem.FAULT else 'job'} {self.name}"
 
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A message to one channel. It stays in the store for some time after it was sent. Times in ns."""
+    """A message to one channel, created at the time `made`. It stays in the store for a while after it was sent."""
 
     channel: str
-    made: int
+    made: TimeNs
     subjects: tuple[Subject, ...]
     address: str = ""
     """The receiver's mail address if the channel is `owner`."""
     more: int = 0
-    """How many further jobs it is about, if it is about too many to list."""
+    """The number of affected jobs that did not fit into `subjects`."""
     reminder: bool = False
     """Whether its outages have been reported before."""
     last: bool = False
-    """Whether the channel's limit is reached, so that later messages are held back for some time."""
-    not_before: int = 0
-    """When to send it, or to try again."""
+    """Whether this message uses up the channel's hourly limit, so that later messages are delayed."""
+    not_before: TimeNs = 0
+    """The earliest time of the next attempt to send."""
     attempts: int = 0
-    ended: int = 0
-    """When it was sent or given up; 0: neither yet."""
+    ended: TimeNs = 0
+    """The time when the notification was sent or given up, or 0 while it waits."""
     error: str = ""
     """Why the last attempt failed."""
     digest: bool = False
-    """Whether it collects what happens while its channel is quiet."""
+    """Whether the notification collects the events of the channel's quiet hours."""
     rejected: bool = False
-    """Whether it was given up at once, because the receiver rejects it for good."""
+    """Whether the receiver has permanently rejected the notification, so that it was given up at once."""
     offered_to: tuple[str, ...] = ()
-    """The default channels that were offered its bad news, because it could not be delivered."""
+    """The default channels that were used as a fallback, because the notification could not be delivered."""
     broken_again: tuple[str, ...] = ()
-    """The jobs that had failed again by the time their good news was sent."""
+    """The jobs that had failed again by the time their recovery was sent."""
 
     @property
     def team(self) -> str:
-        """The team of all its subjects."""
+        """The team, which is the same for all subjects."""
         return self.subjects[0].team if self.subjects else ""
 
     @property
@@ -97,29 +97,28 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Alarm(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A fault of the cluster that a server has noticed. The leader deletes it once the end of the fault has become a
-    notification. Times in ns."""
+    """A fault of the cluster that a server has noticed. The leader deletes it after notifying users of its end."""
 
     text: str
     """What is wrong and what to do, in one or two sentences."""
-    since: int
+    since: TimeNs
     by: str
-    """The server that noticed it, and that ends it."""
+    """The server that noticed the fault and is responsible for ending the alarm."""
     node: str = ""
     """The node that is away, if that is the fault."""
-    ended: int = 0
+    ended: TimeNs = 0
     title: str = ""
     """The beginning of `text`, which says what is wrong and names no job."""
 
 
 def node_of_alarm(name: str) -> str:
-    """Return the node that the alarm of this name is about; "" if there is none."""
+    """Return the node in an alarm's name, such as `n1` in `disk/n1`, or "" if the alarm is not about one node."""
     kind, _, node = name.partition("/")
     return "" if kind in ("channel", "standby") else node
 
 
 def title_of(title: str, text: str) -> str:
-    """Return the title of an alarm or of its outage. Releases up to 0.2.0 record none: theirs is the first sentence."""
+    """Return an alarm's title. Releases up to 0.2.0 store no title, so fall back to the text's first sentence."""
     return title or text.partition(". ")[0].rstrip(".") + "."
 
 
@@ -127,5 +126,5 @@ class Absences(msgspec.Struct, frozen=True, gc=False):
     """How long a node's latest short absences `took`, oldest first, and when it `returned` from the last one. Only
     release 0.3.0 uses this, but its stores and backups must still open."""
 
-    took: tuple[int, ...]
-    returned: int
+    took: tuple[DurationNs, ...]
+    returned: TimeNs

@@ -1,6 +1,6 @@
-"""Silences: times when people hear nothing of some failures. Runs and checks go on.
+"""Defines silences, which suppress notifications about some jobs, nodes or channels. The jobs keep running.
 
-A maintenance window is a silence that recurs. Taking a failure is a silence that says who works on it."""
+A maintenance window is a recurring silence. Acknowledging a failure creates a silence that names who works on it."""
 
 from __future__ import annotations
 
@@ -14,48 +14,46 @@ from dkronpy.core.model.calendar import Blackout, Blackouts
 from dkronpy.core.model.names import is_named
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import MAX_ENTRIES, Duration, Key, List, SpecError, Text, Time
-from dkronpy.core.values.units import HOUR, SECOND
+from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs
 
 # ---- The record.
 
 TAKEN_FOR: Final = 4 * HOUR
-"""How long (ns) a failure stays taken, unless the person names a time."""
 
 Patterns = Annotated[List[Key], Field(max_length=MAX_ENTRIES)]
 
 
 class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Holds back the messages for which every given condition holds. It is never changed, only deleted. When it ends,
-    people are told what is still broken."""
+    """Suppresses the messages that match all of its non-empty conditions. A silence is never changed, only deleted.
+    When it ends, users are notified of the jobs that are still broken."""
 
     jobs: tuple[str, ...] = ()
     """Names of jobs. `*` stands for any text."""
     nodes: tuple[str, ...] = ()
-    """Names of nodes: their alarms, and runs that failed only there."""
+    """Names of nodes. The silence covers their alarms, and runs that failed only on these nodes."""
     channels: tuple[str, ...] = ()
     """Names of channels, or `owner`."""
-    until: int | None = None
-    """When (ns) it ends."""
+    until: TimeNs | None = None
     until_success: bool = False
-    """Whether it ends when its job works again. It must name exactly one job."""
+    """Whether the silence ends when its job works again. It must then name exactly one job."""
     windows: tuple[Blackout, ...] = ()
-    """The times when it applies, if it is a maintenance window. Their default time zone is the cluster's."""
+    """The recurring times of a maintenance window. Their default time zone is the cluster's."""
     reason: str = ""
     taken: bool = False
-    """Whether `by` has taken the failure of its one job."""
-    since: int = 0
+    """Whether the silence is an acknowledgement: the user `by` works on the failure of its only job."""
+    since: TimeNs = 0
     by: str = ""
     handed_over_by: str = ""
-    """Who has passed the failure to `by`; "" if they took it themselves."""
+    """The user who assigned the failure to `by`, or "" if `by` acknowledged it personally."""
 
     @property
     def job(self) -> str:
-        """The one job that it names; "" if it names none, several, or a pattern."""
+        """The silence's only job, or "" if it names no job, several jobs, or a pattern."""
         return self.jobs[0] if len(self.jobs) == 1 and "*" not in self.jobs[0] else ""
 
     def covers(self, job: str, nodes: Sequence[str], channel: str) -> bool:
-        """Whether it is about a message to this channel, whatever the time. `job` is "" for an alarm, and `nodes` are
-        those on which something went wrong."""
+        """Return whether the silence matches a message to `channel`, regardless of the time. `job` is "" for an alarm,
+        and `nodes` are the nodes on which something went wrong."""
         return (
             (not self.jobs or (job != "" and is_named(job, self.jobs)))
             and (not self.nodes or (len(nodes) > 0 and all(is_named(node, self.nodes) for node in nodes)))
@@ -63,29 +61,28 @@ class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         )
 
 
-# ---- What users write.
+# ---- The bodies of API requests.
 
 
-def _lasting(ns: int) -> int:
+def _check_duration(ns: DurationNs) -> DurationNs:
     if ns < SECOND:
         raise ValueError("must be at least 1s: write a duration, such as 2h")
     return ns
 
 
-_Lasting = Annotated[Duration, AfterValidator(_lasting)]
+_SilenceDuration = Annotated[Duration, AfterValidator(_check_duration)]
 
 MAX_PERSON: Final = 60
-"""The most characters in a person's name."""
 
 
-def _person(name: str) -> str:
+def _normalize_user_name(name: str) -> str:
     name = " ".join(name.split())
     if not name.isprintable():
         raise ValueError("has characters that can't be shown: write a name")
     return name
 
 
-_Person = Annotated[str, Field(max_length=MAX_PERSON), AfterValidator(_person)]
+_UserName = Annotated[str, Field(max_length=MAX_PERSON), AfterValidator(_normalize_user_name)]
 
 
 class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
@@ -94,12 +91,12 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
     jobs: Patterns = ()
     nodes: Patterns = ()
     channels: Patterns = ()
-    duration: _Lasting = msgspec.field(default=0, name="for")
+    duration: _SilenceDuration = msgspec.field(default=0, name="for")
     until: Time = None
     until_success: bool | None = None
     windows: Blackouts = ()
     reason: Text = ""
-    name: _Person = ""
+    name: _UserName = ""
     """The name to show instead of the author's."""
 
     def check(self) -> None:
@@ -108,8 +105,8 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
         if self.duration and self.until:
             raise ValueError("the silence has two ends: give either for or until")
 
-    def silence(self, now: int, by: str, broken: Container[str]) -> Silence:
-        """Return the silence that begins now (ns). `broken` are the jobs that are in an outage. Raises SpecError."""
+    def silence(self, now: TimeNs, by: str, broken: Container[str]) -> Silence:
+        """Return a silence that begins now. `broken` has the names of all broken jobs. Raises SpecError."""
         until = now + self.duration if self.duration else self.until
         silence = Silence(self.jobs, self.nodes, self.channels, until, windows=self.windows, reason=self.reason)
         until_success = self.until_success
@@ -123,18 +120,18 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class TakeSpec(Document, frozen=True, gc=False, omit_defaults=True):
-    """A request to take a failure, or to pass it to somebody else."""
+    """A request to acknowledge a failure, or to assign it to another user."""
 
-    duration: _Lasting = msgspec.field(default=TAKEN_FOR, name="for")
+    duration: _SilenceDuration = msgspec.field(default=TAKEN_FOR, name="for")
     reason: Text | None = None
-    """None keeps the note of whoever has it now."""
-    name: _Person = ""
+    """A note. Without it, the note of the current acknowledgement is kept."""
+    name: _UserName = ""
     """The name to show instead of the author's."""
-    to: _Person = ""
-    """Who gets it, if not the author."""
+    to: _UserName = ""
+    """The user to whom the failure is assigned. The default is the author."""
 
-    def silence(self, job: str, now: int, by: str, note: str) -> Silence:
-        """Return the silence that begins now (ns). `note` is the reason of the one that it replaces."""
+    def silence(self, job: str, now: TimeNs, by: str, note: str) -> Silence:
+        """Return the acknowledgement as a silence. `note` is the reason in the acknowledgement that it replaces."""
         author = self.name or by
         return Silence(
             (job,),

@@ -1,1 +1,1 @@
-"""Decides who is told what, in rounds of messages. No I/O, no clock."""
+"""Decides which channels are notified of which outages and alarms. The package does no I/O and reads no clock."""

@@ -1,4 +1,5 @@
-"""Decides who is told of the cluster's faults."""
+"""Decides which channels are notified of alarms (faults of the cluster). `batch.py` calls this for each batch of
+notifications."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.outage import Occasion, Outage, Problem
 from dkronpy.core.planner.board import Board
-from dkronpy.core.values.units import DAY, MINUTE
+from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.features.alerts.model.notification import Alarm, Subject
 from dkronpy.features.alerts.state.agenda import Round
 from dkronpy.features.alerts.state.alerts import Alerts
@@ -17,26 +18,25 @@ from dkronpy.features.alerts.state.recipients import cluster_recipients
 from dkronpy.features.alerts.state.silences import silent_until
 
 URGENT: Final = ("fires", "scheduling")
-"""The alarms that wake people, because any job may be affected."""
+"""These alarms are urgent because they can affect every job."""
 REBOOT: Final = 10 * MINUTE
-"""How long (ns) a node may be gone before that is told. The jobs that it affects don't wait for this."""
+"""How long a node may be gone before its alarm is sent. Notifications about the affected jobs don't wait for this."""
 
-_Reported = dict[tuple[str, str, int, int], int]
-"""When (ns) the newest notification about an alarm was made, by channel and the alarm's name, `since` and `ended`."""
+_NotificationTimes = dict[tuple[str, str, TimeNs, TimeNs], TimeNs]
+"""Maps (channel, alarm name, alarm start, alarm end or 0) to the creation time of the newest notification."""
 
 
-def review_alarms(alerts: Alerts, round: Round) -> list[int]:
-    """Add to the round the alarms that are new or have ended, or that were told a day ago. Return the times (ns) at
-    which to look at them again."""
-    board, agenda = alerts.board, alerts.agenda
-    reported: _Reported = {
+def review_alarms(alerts: Alerts, batch: Round) -> list[TimeNs]:
+    """Add new and ended alarms and daily reminders to the batch. Return the times at which to evaluate them again."""
+    board, pending = alerts.board, alerts.agenda
+    reported: _NotificationTimes = {
         (notification.channel, subject.name, subject.outage.since, subject.outage.ended): notification.made
-        for notification in (alerts.outbox.notifications.values() if agenda.alarms else ())
+        for notification in (alerts.outbox.notifications.values() if pending.alarms else ())
         for subject in notification.subjects
         if subject.outage.problem is Problem.FAULT
     }
     times: list[int] = []
-    for name, alarm in list(agenda.alarms.items()):
+    for name, alarm in list(pending.alarms.items()):
         outage = Outage(
             Problem.FAULT,
             alarm.since,
@@ -47,54 +47,59 @@ def review_alarms(alerts: Alerts, round: Round) -> list[int]:
             title=alarm.title,
         )
         subject = Subject(name, outage, urgent=name in URGENT)
-        everybody = cluster_recipients(alerts.outbox.channels, urgent=subject.urgent)
-        channels = [channel for channel in everybody if name != f"channel/{channel}"]
+        candidates = cluster_recipients(alerts.outbox.channels, urgent=subject.urgent)
+        # The alarm that a channel fails can't be delivered through that channel.
+        channels = [channel for channel in candidates if name != f"channel/{channel}"]
         if alarm.ended:
-            _tell_end(alerts, round, subject, channels, reported)
-            del agenda.alarms[name]
-            agenda.finished.append(("alarms", name))
-        elif (patience := _patience(board, alarm)) > board.now:
-            times.append(patience)
+            _notify_alarm_end(alerts, batch, subject, channels, reported)
+            del pending.alarms[name]
+            pending.finished.append(("alarms", name))
+        elif (not_before := _delayed_until(board, alarm)) > board.now:
+            times.append(not_before)
         else:
-            times += _tell_open(alerts, round, subject, channels, reported)
+            times += _notify_open_alarm(alerts, batch, subject, channels, reported)
     return times
 
 
-def _patience(board: Board, alarm: Alarm) -> int:
-    """Return until when (ns) an alarm is held back: its node may only be rebooting, or is back. The alarm then ends
-    a little later, unless the node goes away again."""
+def _delayed_until(board: Board, alarm: Alarm) -> TimeNs:
+    """Return until when the notification of an alarm is delayed. An absent node may only be rebooting. If the node is
+    already back, its alarm will end soon."""
     if any(member.name == alarm.node and member.alive for member in board.members):
         return board.now + MINUTE
     return alarm.since + REBOOT if alarm.node else 0
 
 
-def _tell_open(
-    alerts: Alerts, round: Round, subject: Subject, channels: list[str], reported: _Reported
-) -> Iterator[int]:
-    """Tell the channels that have not heard of the alarm for a day. Yield when to look again."""
-    agenda, now, outage = alerts.agenda, alerts.board.now, subject.outage
+def _notify_open_alarm(
+    alerts: Alerts, batch: Round, subject: Subject, channels: list[str], reported: _NotificationTimes
+) -> Iterator[TimeNs]:
+    """Notify the channels that have had no message about the alarm for a day. Yield when to evaluate it again."""
+    pending, now, outage = alerts.agenda, alerts.board.now, subject.outage
     for channel in channels:
-        told = reported.get((channel, subject.name, outage.since, 0), 0)
-        if (silence := agenda.silence_of(subject, channel, now)) is not None:
+        notified_at = reported.get((channel, subject.name, outage.since, 0), 0)
+        if (silence := pending.silence_of(subject, channel, now)) is not None:
             yield silent_until(silence, now) or now + DAY
-        elif told + DAY > now:
-            yield told + DAY
+        elif notified_at + DAY > now:
+            yield notified_at + DAY
         else:
-            occasion = Occasion.REMINDER if told else Occasion.NEWS
-            round.news.setdefault((channel, ""), []).append(replace(subject, occasion=occasion))
+            occasion = Occasion.REMINDER if notified_at else Occasion.NEWS
+            batch.news.setdefault((channel, ""), []).append(replace(subject, occasion=occasion))
             yield now + DAY
 
 
-def _tell_end(alerts: Alerts, round: Round, subject: Subject, channels: list[str], reported: _Reported) -> None:
-    """Tell of an alarm's end. A node's return only goes to the channels that heard that it was gone."""
+def _notify_alarm_end(
+    alerts: Alerts, batch: Round, subject: Subject, channels: list[str], reported: _NotificationTimes
+) -> None:
+    """Notify channels of an alarm's end. A node's return only goes to the channels that knew of its absence."""
     outage = subject.outage
     for channel in channels:
-        heard = (channel, subject.name, outage.since, 0) in reported
+        was_notified = (channel, subject.name, outage.since, 0) in reported
         if (channel, subject.name, outage.since, outage.ended) in reported:
-            continue  # by the leader before
+            continue  # the previous leader has already created this notification
         if alerts.outbox.channel(channel).keeps_incidents:
-            wanted = True  # its record may be gone, and closing twice does no harm
+            # The notification that opened the incident may have been pruned, and closing twice does no harm.
+            should_notify = True
         else:
-            wanted = (heard or not outage.node) and alerts.agenda.silence_of(subject, channel, alerts.board.now) is None
-        if wanted:
-            round.news.setdefault((channel, ""), []).append(subject)
+            silence = alerts.agenda.silence_of(subject, channel, alerts.board.now)
+            should_notify = silence is None and (was_notified or not outage.node)
+        if should_notify:
+            batch.news.setdefault((channel, ""), []).append(subject)

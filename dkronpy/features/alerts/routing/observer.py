@@ -1,4 +1,6 @@
-"""The alerts as the planner's observer: what happens to jobs becomes outages, and outages become notifications."""
+"""Receives the planner's events about runs, records them as outages in the jobs' states, and plans notifications.
+
+The base class in `core/planner/seams.py` says when each method is called."""
 
 from __future__ import annotations
 
@@ -14,32 +16,31 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.seams import Ending, Observer
 from dkronpy.core.planner.starting import find_blocker
 from dkronpy.core.planner.step import Step
-from dkronpy.core.values.units import whole_seconds
+from dkronpy.core.values.units import TimeNs, whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.batch import notify
 from dkronpy.features.alerts.routing.overdue import find_overdue
 from dkronpy.features.alerts.state.alerts import Alerts
 
-_OVERLAPS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
+_OVERLAP_REASONS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
 
 
 class AlertObserver(Observer):
-    """Observes the board of these alerts."""
-
     def __init__(self, alerts: Alerts) -> None:
         self.alerts = alerts
 
     def adopted(self, state: JobState, name: str, job: Job | None) -> JobState:
-        board, agenda = self.alerts.board, self.alerts.agenda
-        if not board.hold.active and (job is None or job.disabled or job.shadow):  # a hold disables the jobs
+        board, pending = self.alerts.board, self.alerts.agenda
+        # A job that no longer runs has no outage. But on a standby cluster (`hold.active`), all jobs look disabled.
+        if not board.hold.active and (job is None or job.disabled or job.shadow):
             state = replace(state, outage=None, flapping=None, overlaps=0)
-        if state.in_trouble or (state.told is not None and state.told.after.heard) or name in agenda.awaited:
-            agenda.add((name,), board.now)
-        if job is not None and job.parents:  # it may be blocked, and make a broken job urgent
-            agenda.add(sorted(one for one in agenda.watched if one in board.dependents), board.now)
+        if state.in_trouble or (state.told is not None and state.told.after.heard) or name in pending.awaited:
+            pending.add((name,), board.now)
+        if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency
+            pending.add(sorted(one for one in pending.watched if one in board.dependents), board.now)
         return state
 
-    def started_late(self, state: JobState, job: Job, fire: int, group: int) -> JobState:
+    def started_late(self, state: JobState, job: Job, fire: TimeNs, group: int) -> JobState:
         detail = f"it started {whole_seconds(self.alerts.board.now - fire)} late"
         return outages.failing(self.alerts, state, job.name, Problem.LATE, group, since=fire, detail=detail)
 
@@ -47,7 +48,9 @@ class AlertObserver(Observer):
         alerts = self.alerts
         if result.reason == Reason.PAUSED:
             return outages.paused(alerts, state, job, result)
-        if result.reason in _OVERLAPS and (alerts.is_urgent(job) or not _awaits_place(alerts.board, job, result)):
+        if result.reason in _OVERLAP_REASONS and (
+            alerts.is_urgent(job) or not _is_waiting_for_slot(alerts.board, job, result)
+        ):
             return outages.overlapped(alerts, state, job, result)
         return state
 
@@ -74,23 +77,23 @@ class AlertObserver(Observer):
             state = replace(state, overlaps=0)
         if not newest:
             return state
-        odd = outages.oddity(job, last.before, last.result) if last is not None and last.result.success else ""
-        if odd and not outages.covers(state.outage, Problem.LATE):
-            return outages.failing(alerts, state, job.name, Problem.UNUSUAL, run.group, since=run.ended, detail=odd)
+        anomaly = outages.oddity(job, last.before, last.result) if last is not None and last.result.success else ""
+        if anomaly and not outages.covers(state.outage, Problem.LATE):
+            return outages.failing(alerts, state, job.name, Problem.UNUSUAL, run.group, since=run.ended, detail=anomaly)
         return outages.recovered(alerts, state, job.name, by_hand=run.by_hand)
 
-    def plan(self, step: Step, now: int) -> None:
+    def plan(self, step: Step, now: TimeNs) -> None:
         find_overdue(self.alerts, step, now)
         notify(self.alerts, step, now)
 
-    def wake_at(self, now: int) -> int | None:
-        agenda, outbox = self.alerts.agenda, self.alerts.outbox
-        return now if outbox.deliveries or outbox.unwritten or agenda.is_busy else agenda.next_round
+    def wake_at(self, now: TimeNs) -> TimeNs | None:
+        pending, outbox = self.alerts.agenda, self.alerts.outbox
+        return now if outbox.deliveries or outbox.unwritten or pending.is_busy else pending.next_round
 
 
-def _awaits_place(board: Board, job: Job, skipped: Execution) -> bool:
-    """Whether a fire was skipped because the one run that may wait has no place in a concurrency group yet. The job
-    then runs as often as its group allows, which is no fault."""
+def _is_waiting_for_slot(board: Board, job: Job, skipped: Execution) -> bool:
+    """Return whether a scheduled run was skipped because the job's only queued run still waits for a slot in a
+    concurrency group. The job then runs as often as its group allows, which is not an outage."""
     if job.name not in board.queue.by_job or (skipped.reason == Reason.QUEUE_FULL and job.queue_limit > 1):
         return False
     blocker = find_blocker(board, job, new=False)

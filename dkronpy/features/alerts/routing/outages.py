@@ -1,6 +1,8 @@
-"""Notes in a job's state when it stops working and when it works again.
+"""Records outages in a job's state. An outage lasts from the job's first failure until it works again.
 
-These are changes of a state that is written anyway, so a failure and the message about it are one commit."""
+The functions return a new `JobState`, which the leader commits together with the run's result, so no failure is stored
+without its pending notification. Giving an outage a new `due` time causes a new notification. A *fire* is a time at
+which a job is scheduled, a `group` is the id of a run, and `by_hand` marks runs that a user started."""
 
 from __future__ import annotations
 
@@ -19,21 +21,20 @@ from dkronpy.core.planner.counters import KNOWN, usual_duration
 from dkronpy.core.planner.missing_nodes import last_node
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.fires import next_fire
-from dkronpy.core.values.units import SECOND, whole_seconds
+from dkronpy.core.values.units import SECOND, TimeNs, whole_seconds
 from dkronpy.features.alerts.state.alerts import Alerts
 from dkronpy.features.alerts.state.patterns import CLOSE, IN_A_ROW, kind_of, with_success
 from dkronpy.features.alerts.state.timing import SPACING, is_ripe
 
 MAX_DISPLACED: Final = 3
 """How many runs in a row must be skipped or replaced before that is an outage, unless the job is urgent."""
-_FRACTION: Final = 10
+_SHORT_RUN_DIVISOR: Final = 10
 """A run is unusually short if it takes less than a tenth of the usual time."""
-_SHORT: Final = 10 * SECOND
-"""Runs that usually take less than this (ns) are never unusually short."""
-_NAMED: Final = 10
-"""How many nodes an outage names."""
-_WEIGHT: Final = {Problem.UNUSUAL: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.MISSED: 1, Problem.FAILED: 2}
-"""While an outage lasts, only a graver problem is reported again."""
+_MIN_USUAL_DURATION_NS: Final = 10 * SECOND
+"""A job that usually takes less time than this never has unusually short runs."""
+_MAX_NAMED_NODES: Final = 10
+_PROBLEM_SEVERITY: Final = {Problem.UNUSUAL: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.MISSED: 1, Problem.FAILED: 2}
+"""During an outage, only a more severe problem causes another notification."""
 
 
 def failing(
@@ -43,7 +44,7 @@ def failing(
     problem: Problem,
     group: int,
     *,
-    since: int,
+    since: TimeNs,
     node: str = "",
     detail: str = "",
     count: int = 1,
@@ -51,25 +52,27 @@ def failing(
     cause: str = "",
     by_hand: bool = False,
 ) -> JobState:
-    """Return the job's state with a problem of one run, or of `count` fires. It begins an outage or continues one."""
+    """Begin or continue the job's outage with a problem of one run, or of `count` fires. `node` is the absent node that
+    caused the problem, and `where` lists the nodes on which the problem happened."""
     board = alerts.board
     if is_silent(board, job):
         return state
-    agenda, old, now = alerts.agenda, state.outage, board.now
+    pending, old, now = alerts.agenda, state.outage, board.now
     if not covers(old, Problem.MISSED):
-        count += state.overlaps  # the runs that were displaced just before the outage belong to it
-    where = (*where[:_NAMED], "") if len(where) > _NAMED else tuple(where or filter(None, [node]))
-    new = Outage(problem, since, agenda.due(now), group, group, count, node, detail)
+        count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
+    # An empty name stands for the nodes that are left out.
+    where = (*where[:_MAX_NAMED_NODES], "") if len(where) > _MAX_NAMED_NODES else tuple(where or filter(None, [node]))
+    new = Outage(problem, since, pending.due(now), group, group, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW)
-    if old is None or (old.ended and not _is_resumed(alerts, job, state, old)):
+    if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
         outage, state = following(alerts, job, old, new), replace(state, told=state.told or Told())
     else:
         count = 0 if group == old.last else count
-        outage = _continued(old, replace(new, count=count))
-        if _is_ripe(board, job, outage) and not _is_ripe(board, job, old):
-            outage = replace(outage, due=new.due)  # so that it is told even if it is over by then
-    if outage.due == new.due or (old is not None and old.ended) or job in agenda.watched:
-        agenda.add((job,), now)
+        outage = _merge_outage(old, replace(new, count=count))
+        if _meets_threshold(board, job, outage) and not _meets_threshold(board, job, old):
+            outage = replace(outage, due=new.due)  # notify even if the job recovers before the next batch
+    if outage.due == new.due or (old is not None and old.ended) or job in pending.watched:
+        pending.add((job,), now)
     if outage.count >= IN_A_ROW and not state.flaps:
         state = replace(state, flapping=None)
     elif (flapping := state.flapping) is not None and flapping.problem is kind_of(new) and not by_hand:
@@ -79,8 +82,8 @@ def failing(
     return replace(state, outage=outage)
 
 
-def _continued(old: Outage, new: Outage) -> Outage:
-    """Return an outage with one more problem. It is due again if that is news."""
+def _merge_outage(old: Outage, new: Outage) -> Outage:
+    """Merge a new problem into an open outage. The result gets the new `due` if users must be notified again."""
     count, by_hand = old.count + new.count, old.by_hand and new.by_hand
     overdue = old.overdue or new.overdue
     if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
@@ -102,19 +105,24 @@ def _continued(old: Outage, new: Outage) -> Outage:
 
 
 def following(alerts: Alerts, job: str, old: Outage | None, new: Outage) -> Outage:
-    """Return a new outage, marked as a relapse if the one before it has only just ended."""
+    """Return the outage `new`, marked as a relapse if the previous outage has only just ended."""
     board = alerts.board
-    if old is None or old.ended + SPACING <= board.now or old.by_hand or new.by_hand or not _is_ripe(board, job, old):
+    if old is None or old.by_hand or new.by_hand:
         return new
+    if old.ended + SPACING <= board.now or not _meets_threshold(board, job, old):
+        return new
+    # If the recovery was never sent, receivers still believe that the job is broken, and need no new message.
     known = (
         old.relapse and not _is_worse(old, new.problem, new.node) and not alerts.outbox.may_have_told(job, old.ended)
     )
     return replace(new, relapse=True, continues=(old.continues or old.due) if known else 0)
 
 
-def _is_resumed(alerts: Alerts, name: str, state: JobState, ended: Outage) -> bool:
-    """Whether a failure continues an outage whose end nobody knows yet. It doesn't if failures in a row are what
-    counts, unless there were enough and that has yet to be told."""
+def _should_reopen(alerts: Alerts, name: str, state: JobState, ended: Outage) -> bool:
+    """Return whether a failure reopens an ended outage, because nobody has been notified of the recovery yet.
+
+    If the job has a threshold (`notify.after`), a success resets the count. The outage is then only reopened if it had
+    reached the threshold and still awaits its notification."""
     job = alerts.board.known_job(name)
     if job is not None and job.notify.after:
         return is_untold(alerts, job, ended) and not state.flaps
@@ -122,63 +130,64 @@ def _is_resumed(alerts: Alerts, name: str, state: JobState, ended: Outage) -> bo
 
 
 def is_untold(alerts: Alerts, job: Job, outage: Outage | None) -> bool:
-    """Whether the outage is worth a message, and the round that sends it is still to come."""
+    """Return whether the outage has reached the job's threshold, but no notification batch has handled it yet."""
     return outage is not None and outage.due > alerts.agenda.notified and is_ripe(job, outage, alerts.board.now)
 
 
-def _is_ripe(board: Board, name: str, outage: Outage) -> bool:
+def _meets_threshold(board: Board, name: str, outage: Outage) -> bool:
     job = board.known_job(name)
     return job is None or is_ripe(job, outage, board.now)
 
 
 def is_silent(board: Board, name: str) -> bool:
-    """Whether nobody hears of a job's problems, because it is a shadow. While it has edits, the problem may be that of
-    a later definition; adopting a shadow ends the outage anyway."""
+    """Return whether the job is a shadow, whose fires start nothing and cause no notifications."""
     job = board.jobs.get(name)
+    # With pending edits, the problem may belong to a newer definition. If that is a shadow too, applying the edit
+    # deletes the outage anyway.
     return job is not None and job.shadow and not board.is_edited(name)
 
 
 def covers(outage: Outage | None, problem: Problem, node: str = "") -> bool:
-    """Whether the outage lasts, so that the problem is no news. `node` is the node that is away, if that is the
-    problem's reason."""
+    """Return whether the outage is open and at least as bad as the problem, which the absent `node` may have caused."""
     return outage is not None and not outage.ended and not _is_worse(outage, problem, node)
 
 
 def _is_worse(outage: Outage, problem: Problem, node: str) -> bool:
-    """Whether a problem during an outage is graver, or shows that the job doesn't work although its node is back. After
-    a message that a run takes too long, losing it with its node is no news: both can alternate for days."""
+    """Return whether a problem is more severe than the outage, or shows that an absent node is not the cause."""
+    # Runs that take too long and runs that are lost with their node can alternate for days.
     if node and outage.problem is Problem.LONG:
         return False
-    on_its_own = problem in (Problem.FAILED, Problem.LONG) and not node
-    return _WEIGHT[problem] > _WEIGHT[outage.problem] or (on_its_own and outage.node != "")
+    is_own_failure = problem in (Problem.FAILED, Problem.LONG) and not node
+    return _PROBLEM_SEVERITY[problem] > _PROBLEM_SEVERITY[outage.problem] or (is_own_failure and outage.node != "")
 
 
 def recovered(alerts: Alerts, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
     """Return the job's state after a run that succeeded."""
-    old, agenda, now = state.outage, alerts.agenda, alerts.board.now
+    old, pending, now = state.outage, alerts.agenda, alerts.board.now
     if (flapping := state.flapping) is not None:
-        forgotten = not flapping.lasts and now > flapping.failed + CLOSE and job not in agenda.open
-        state = replace(state, flapping=None if forgotten else replace(flapping, runs=flapping.runs + 1))
-    if job in agenda.awaited:
-        agenda.add((job,), now)
+        has_expired = not flapping.lasts and now > flapping.failed + CLOSE and job not in pending.open
+        state = replace(state, flapping=None if has_expired else replace(flapping, runs=flapping.runs + 1))
+    if job in pending.awaited:
+        pending.add((job,), now)
     if old is None or old.ended or (old.blocked_by and state.status_group < old.noticed):
-        return state  # a run from before the job was blocked doesn't end that
-    agenda.add((job,), now)
+        return state  # a run from before the job was blocked doesn't end the outage
+    pending.add((job,), now)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
-    news = old.due <= agenda.notified and old.problem is not Problem.UNUSUAL
-    outage = replace(old, ended=now, recovery_due=agenda.due(now) if news else 0, by_hand=old.by_hand or by_hand)
-    if news and _has_ripened_unheard(alerts, job, state, outage):
-        outage = replace(outage, due=agenda.due(now), recovery_due=0, continues=old.continues or old.due)
+    was_notified = old.due <= pending.notified and old.problem is not Problem.UNUSUAL
+    recovery_due = pending.due(now) if was_notified else 0
+    outage = replace(old, ended=now, recovery_due=recovery_due, by_hand=old.by_hand or by_hand)
+    if was_notified and _is_notification_overdue(alerts, job, state, outage):
+        outage = replace(outage, due=pending.due(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)
 
 
-def _has_ripened_unheard(alerts: Alerts, name: str, state: JobState, outage: Outage) -> bool:
-    """Whether the outage has lasted as long as the job's `after` asks for, but nobody has heard of it. The round for
-    that moment comes late if the leader changes."""
+def _is_notification_overdue(alerts: Alerts, name: str, state: JobState, outage: Outage) -> bool:
+    """Return whether the outage has lasted for the job's `notify.after`, but nobody was notified. That happens if a
+    change of leader delays the notification batch."""
     job = alerts.board.known_job(name)
     if job is None or not job.notify.patience or state.told is None or not is_ripe(job, outage, alerts.board.now):
         return False
-    return all(heard.about != outage.due for heard in state.told.at(alerts.agenda.notified).heard)
+    return all(entry.about != outage.due for entry in state.told.at(alerts.agenda.notified).heard)
 
 
 def timed(alerts: Alerts, state: JobState, job: str, result: Execution | RunMark) -> JobState:
@@ -195,15 +204,18 @@ def timed(alerts: Alerts, state: JobState, job: str, result: Execution | RunMark
 
 
 def run_failed(alerts: Alerts, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str) -> JobState:
-    """Return the job's state after a run that did not succeed everywhere. `killed_by` and `cause` are those of the
-    execution that ended last: a person, or "" for a newer run. What a person has ended isn't news."""
-    bad = [execution for execution in run.last_attempts() if not execution.success]
-    if killed_by is not None and all(execution.state is State.KILLED for execution in bad):
+    """Return the job's state after a run that did not succeed on all nodes.
+
+    `killed_by` and `cause` describe the execution that ended last. `killed_by` is a user's name, "" if a newer run
+    replaced the execution, or None if it was not killed. A run that a user has killed is no outage."""
+    failed = [execution for execution in run.last_attempts() if not execution.success]
+    if killed_by is not None and all(execution.state is State.KILLED for execution in failed):
         if killed_by:
             return state
-        if all(execution.attempt == 1 for execution in bad):  # otherwise it has failed, and lost its retry
-            return displaced(alerts, state, job, bad[0], "replaced", "the next run was due before it had finished")
-    away = [one.node for one in bad if one.state in (State.LOST, State.MISSED) and one.node not in alerts.board.spools]
+        if all(execution.attempt == 1 for execution in failed):  # otherwise it has failed, and lost its retry
+            return displaced(alerts, state, job, failed[0], "replaced", "the next run was due before it had finished")
+    lost_on = [execution.node for execution in failed if execution.state in (State.LOST, State.MISSED)]
+    away = [node for node in lost_on if node not in alerts.board.spools]  # only connected nodes have an entry
     return failing(
         alerts,
         state,
@@ -211,16 +223,16 @@ def run_failed(alerts: Alerts, state: JobState, job: Job, run: Run, *, killed_by
         Problem.FAILED,
         run.group,
         since=run.ended,
-        node=away[0] if away and len(away) == len(bad) else "",
-        where=[execution.node for execution in bad],
+        node=away[0] if away and len(away) == len(failed) else "",
+        where=[execution.node for execution in failed],
         cause=cause,
         by_hand=run.by_hand,
     )
 
 
 def outdated(alerts: Alerts, job: str, before: JobState, after: JobState) -> JobState:
-    """Return the job's state `after` the problem of a run that ended later than a newer one. If the newer one
-    succeeded, the job works, but people still hear of the problem."""
+    """Correct the state `after` the failure of a run that ended later than a newer run. If the newer run succeeded, the
+    outage ends at once, but users are still notified of the failure."""
     works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0)
     return recovered(alerts, after, job) if works else after
 
@@ -253,14 +265,14 @@ def away_node(board: Board, state: JobState, job: Job) -> str:
 
 
 def displaced(alerts: Alerts, state: JobState, job: Job, result: Execution, verb: str, why: str) -> JobState:
-    """Return the job's state after a run that was skipped or replaced, as its settings allow. That is an outage once it
-    keeps happening; for an urgent job, as soon as a failure would be."""
+    """Return the job's state after a run was skipped or replaced, as the job's settings allow. That becomes an outage
+    if it keeps happening. For an urgent job, it counts like a failure."""
     count = state.overlaps + result.count
     urgent = result.trigger not in BY_HAND and alerts.is_urgent(job)
     outage = state.outage if covers(state.outage, Problem.MISSED) else None
     keeps_happening = count >= (job.notify.failures if urgent else MAX_DISPLACED)
     if outage is not None and not keeps_happening and outage.count + result.count < job.notify.failures:
-        # It counts as one more failure. A missed run would be told without waiting for the others.
+        # Only count it. Recording a missed run would notify at once, regardless of the job's `notify.after`.
         state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=alerts.board.now))
         alerts.agenda.add((job.name,), alerts.board.now)
     elif outage is not None or keeps_happening:
@@ -272,22 +284,22 @@ def displaced(alerts: Alerts, state: JobState, job: Job, result: Execution, verb
 
 def overlapped(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    return _skipped(alerts, state, job, result, _running(alerts.board, job.name) or result.error)
+    return _record_skip(alerts, state, job, result, _describe_oldest_run(alerts.board, job.name) or result.error)
 
 
 def paused(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
-    """Return the job's state after fires that a pause has skipped. Whoever pauses expects that, but may not think of
-    urgent jobs, or of those that never fire again."""
+    """Return the job's state after fires that were skipped because the cluster is paused. Users expect such skips, so
+    they only count for urgent jobs and for a job's last fire."""
     board = alerts.board
     if board.pause is None or board.pause.restored or job.external:
-        return state  # they ran elsewhere
+        return state  # the fires ran outside this cluster
     if job.disabled or board.exclusions.at(job, result.fire) is not None:
-        return state  # they would not have run anyway
+        return state  # the fires would not have run anyway
     matters = alerts.is_urgent(job) or _is_last_fire(board, job, result)
-    return _skipped(alerts, state, job, result, "all scheduling was paused") if matters else state
+    return _record_skip(alerts, state, job, result, "all scheduling was paused") if matters else state
 
 
-def _skipped(alerts: Alerts, state: JobState, job: Job, result: Execution, why: str) -> JobState:
+def _record_skip(alerts: Alerts, state: JobState, job: Job, result: Execution, why: str) -> JobState:
     if _is_last_fire(alerts.board, job, result):
         return did_not_run(alerts, state, job, result, f"its last fire was skipped: {why}")
     return displaced(alerts, state, job, result, "skipped", why)
@@ -298,8 +310,8 @@ def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:
     return schedule is not None and next_fire(job, schedule, max(result.fire, result.last)) is None
 
 
-def _running(board: Board, job: str) -> str:
-    """Say where the job's oldest run is, and for how long; "" if none is running."""
+def _describe_oldest_run(board: Board, job: str) -> str:
+    """Say where and for how long the job's oldest run has been running. Return "" if no run is running."""
     group = min(board.in_flight.get(job, ()), default=0)
     executions = board.runs[job, group].executions.values() if group else ()
     for execution in executions:
@@ -309,13 +321,13 @@ def _running(board: Board, job: str) -> str:
 
 
 def oddity(job: Job, before: JobState, result: Execution) -> str:
-    """Return what is unusual about a successful execution; "" if nothing is, or if nobody wants to know. `before` is
-    the job's state without it."""
+    """Return what is unusual about a successful execution. Return "" if nothing is, or if the job doesn't subscribe to
+    such events. `before` is the job's state before this result."""
     if Event.UNUSUAL not in job.notify.on or result.started is None or result.finished is None:
         return ""
     if not result.output_size and before.outputs >= KNOWN:
         return f"it wrote no output, unlike the {before.outputs} runs before it"
     usual, took = usual_duration(before), result.finished - result.started
-    if usual is not None and usual >= _SHORT and 0 <= took * _FRACTION < usual:
+    if usual is not None and usual >= _MIN_USUAL_DURATION_NS and 0 <= took * _SHORT_RUN_DIVISOR < usual:
         return f"it took {whole_seconds(took)}; usually it takes {whole_seconds(usual)}"
     return ""

@@ -1,1 +1,1 @@
-"""What the leader keeps for those on call, and the rules that need no board. No I/O, no clock."""
+"""The leader's in-memory state for alerts, and the rules that it applies. The package has no I/O and no clock."""

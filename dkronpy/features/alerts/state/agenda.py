@@ -1,4 +1,7 @@
-"""What the leader has to look at, and when: jobs in trouble, alarms and silences."""
+"""Tracks which jobs, alarms and silences the leader must evaluate for notifications, and when.
+
+The leader evaluates in batches, so that failures which happen close together share a message. A batch's id is a time:
+the batch handles the outages whose `due` time is not later than its id."""
 
 from __future__ import annotations
 
@@ -11,40 +14,35 @@ from typing import Final
 from dkronpy.core.model.alert_state import Receiver
 from dkronpy.core.model.job import JobState
 from dkronpy.core.model.outage import Outage
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject, node_of_alarm
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.state.outbox import LastWords
 from dkronpy.features.alerts.state.silences import silencing
 
-_FIRST_LOOK: Final = 10 * SECOND
-"""How long (ns) a new leader gives the nodes to connect before it judges who is away."""
+_FIRST_BATCH_DELAY_NS: Final = 10 * SECOND
+"""How long a new leader lets the nodes connect before it judges which nodes are away."""
 
 
 @dataclass(slots=True)
 class Round:
-    """Everything that is told together. It ends when `Cursor.notified` reaches its `id`."""
+    """The jobs and alarms that are evaluated together. The batch is complete when `Cursor.notified` stores its `id`."""
 
-    id: int
-    began: int
+    id: TimeNs
+    began: TimeNs
     jobs: list[str]
-    """Those that are still to be reviewed, the next one last."""
+    """The jobs that remain to be evaluated, in reverse order."""
     last_words: Mapping[str, LastWords] = field(default_factory=dict[str, LastWords])
-    """By job, as they were when it began."""
+    """The newest messages about each job when the batch began."""
     news: dict[Receiver, list[Subject]] = field(default_factory=dict[Receiver, list[Subject]])
 
 
 class Agenda:
-    """Times in ns. `after` is how long the first failure waits for others, and `notified` the newest round that has
-    become notifications, although some may not be written yet."""
+    """The work for coming batches. `after` is how long the first failure waits for others. `notified` is the id of the
+    newest batch that has produced its notifications, although some may not be stored yet."""
 
     def __init__(
-        self,
-        alarms: Mapping[str, Alarm],
-        silences: Mapping[str, Silence],
-        *,
-        notified: int,
-        after: int,
+        self, alarms: Mapping[str, Alarm], silences: Mapping[str, Silence], *, notified: TimeNs, after: DurationNs
     ) -> None:
         self.alarms = dict(alarms)
         self.silences = dict(silences)
@@ -52,117 +50,115 @@ class Agenda:
         self.after = after
         self.round: Round | None = None
         self.pending: dict[str, None] = {}
-        """Jobs for the next round."""
-        self._at: int | None = None
-        """When that round begins at the latest."""
+        """The jobs for the next batch, as an ordered set."""
+        self._batch_deadline: TimeNs | None = None
         self.open: set[str] = set()
-        """Jobs that are in trouble, or that somebody believes to be."""
+        """The jobs that are unhealthy, or that a receiver still believes to be unhealthy."""
         self.watched: set[str] = set()
-        """Those of them whose next failure may be news."""
+        """The open jobs whose next failure needs another evaluation."""
         self.awaited: set[str] = set()
         """Jobs whose next success may end a silence."""
-        self._of_job: dict[str, list[Silence]] = {}
-        """The silences by their one job, or by ""; taken failures first."""
+        self._silences_by_job: dict[str, list[Silence]] = {}
+        """The silences by their only job, acknowledgements first. All other silences have the key ""."""
         self._index_silences()
-        self._looks: dict[str, int] = {}
-        """When to look at a job again; "" stands for alarms and silences."""
-        self._heap: list[tuple[int, str]] = []
-        """The same as a heap. Some entries are out of date."""
+        self._evaluation_times: dict[str, TimeNs] = {}
+        """The time of each job's next evaluation. The key "" stands for alarms and silences."""
+        self._heap: list[tuple[TimeNs, str]] = []
+        """The same times as a heap. Entries that disagree with `_evaluation_times` are stale, and are skipped."""
         self.finished: list[tuple[str, str]] = []
-        """Alarms and silences to delete once the round is written, as (kind, id)."""
+        """Alarms and silences to delete once the batch is written, as (kind, id)."""
 
-    def load(self, states: Mapping[str, JobState], now: int) -> None:
-        """Find what is open when a server becomes the leader."""
+    def load(self, states: Mapping[str, JobState], now: TimeNs) -> None:
+        """Queue the jobs that may need a notification, when this server becomes the leader."""
         for name, state in states.items():
             if self._is_open(state) or name in self.awaited:
                 self.pending[name] = None
         if self.pending or self.alarms or self.silences:
-            self._wait(now + min(self.after, _FIRST_LOOK))
+            self._start_batch_by(now + min(self.after, _FIRST_BATCH_DELAY_NS))
 
     def _is_open(self, state: JobState) -> bool:
-        outage, told = state.outage, state.told
+        outage, log = state.outage, state.told
         return (
             state.in_trouble
             or (outage is not None and self.is_pending(outage))
-            or (told is not None and (told.round > self.notified or len(told.after.heard) > 0))
-            or (state.pace is not None and state.pace.noticed > (0 if told is None else told.after.trend))
+            or (log is not None and (log.round > self.notified or len(log.after.heard) > 0))
+            or (state.pace is not None and state.pace.noticed > (0 if log is None else log.after.trend))
         )
 
     # ---- inputs
 
-    def due(self, now: int) -> int:
-        """Return the time to record for news that becomes pending now. It is after every round that has begun."""
+    def due(self, now: TimeNs) -> TimeNs:
+        """Return the `due` time for an event that happens now. It is later than the id of every batch so far."""
         return max(now + self.after, (self.notified if self.round is None else self.round.id) + 1)
 
     def is_pending(self, outage: Outage) -> bool:
-        """Whether no round has seen the outage yet, or its end."""
+        """Return whether the outage, or its end, still waits for a batch."""
         return max(outage.due, outage.recovery_due) > self.notified
 
-    def add(self, jobs: Iterable[str], now: int) -> None:
-        """Look at these jobs in the next round."""
+    def add(self, jobs: Iterable[str], now: TimeNs) -> None:
+        """Queue jobs for the next batch."""
         self.pending.update(dict.fromkeys(jobs))
         if self.pending:
-            self._wait(now + self.after)
+            self._start_batch_by(now + self.after)
 
-    def set_alarm(self, name: str, alarm: Alarm | None, now: int) -> None:
-        """Note that an alarm has changed."""
+    def set_alarm(self, name: str, alarm: Alarm | None, now: TimeNs) -> None:
+        """Apply a changed alarm. None means that the alarm was deleted."""
         if alarm is None:
             self.alarms.pop(name, None)
         else:
             self.alarms[name] = alarm
-            self._wait(min(alarm.since, now) + self.after)
+            self._start_batch_by(min(alarm.since, now) + self.after)
 
-    def set_silence(self, id: str, silence: Silence | None, now: int) -> None:
-        """Note that a silence was made or has ended. What follows from that is told at once."""
+    def set_silence(self, id: str, silence: Silence | None, now: TimeNs) -> None:
+        """Apply a new or deleted (None) silence, and have the affected jobs evaluated without delay."""
         if self.silences.get(id) == silence:
             return
         changed = self.silences.pop(id) if silence is None else self.silences.setdefault(id, silence)
         self._index_silences()
         self.pending.update(dict.fromkeys((changed.job,) if changed.job else self.open))
-        self._wait(now)
+        self._start_batch_by(now)
 
-    def channels_changed(self, now: int) -> None:
-        """Note that other receivers may have to hear of what is broken."""
+    def channels_changed(self, now: TimeNs) -> None:
+        """Queue all open jobs and alarms, because they may have new receivers."""
         self.add(self.open, now)
         if self.alarms:
-            self._wait(now + self.after)
+            self._start_batch_by(now + self.after)
 
-    def _wait(self, until: int) -> None:
-        self._at = until if self._at is None else min(until, self._at)
+    def _start_batch_by(self, until: TimeNs) -> None:
+        self._batch_deadline = until if self._batch_deadline is None else min(until, self._batch_deadline)
 
-    # ---- rounds
+    # ---- batches
 
     @property
     def is_busy(self) -> bool:
-        """Whether a round goes on, or records have to be written."""
+        """Whether a batch is in progress, or records remain to be deleted."""
         return self.round is not None or len(self.finished) > 0
 
-    def look_again(self, name: str, at: int | None) -> None:
-        """Set when to look at a job again, or with "" at alarms and silences."""
+    def look_again(self, name: str, at: TimeNs | None) -> None:
+        """Set or clear the time of a job's next evaluation. The name "" stands for alarms and silences."""
         if at is None:
-            self._looks.pop(name, None)
-        elif self._looks.get(name) != at:
-            self._looks[name] = at
+            self._evaluation_times.pop(name, None)
+        elif self._evaluation_times.get(name) != at:
+            self._evaluation_times[name] = at
             heapq.heappush(self._heap, (at, name))
 
     @property
-    def next_round(self) -> int | None:
-        """When the next round begins, unless something happens."""
-        while self._heap and self._looks.get(self._heap[0][1]) != self._heap[0][0]:
+    def next_round(self) -> TimeNs | None:
+        while self._heap and self._evaluation_times.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
         times = [self._heap[0][0]] if self._heap else []
-        return min(times if self._at is None else [*times, self._at], default=None)
+        return min(times if self._batch_deadline is None else [*times, self._batch_deadline], default=None)
 
-    def begin_round(self, states: Mapping[str, JobState], now: int) -> Round:
-        """Begin a round with everything that is pending or due."""
+    def begin_round(self, states: Mapping[str, JobState], now: TimeNs) -> Round:
+        """Begin a batch with everything that is pending or due."""
         while self._heap and self._heap[0][0] <= now:
             at, name = heapq.heappop(self._heap)
-            if self._looks.get(name) == at:
-                del self._looks[name]
+            if self._evaluation_times.get(name) == at:
+                del self._evaluation_times[name]
                 self.pending[name] = None
         jobs = [name for name in reversed(self.pending) if name]
         self.pending.clear()
-        self._at = None
+        self._batch_deadline = None
         outages = (states[name].outage for name in jobs if name in states)
         dues = (max(outage.due, outage.recovery_due) for outage in outages if outage is not None)
         self.round = Round(max(now, self.notified + 1, max(dues, default=0)), now, jobs)
@@ -172,22 +168,23 @@ class Agenda:
 
     def _index_silences(self) -> None:
         self.awaited = {silence.job for silence in self.silences.values() if silence.until_success}
-        self._of_job.clear()
+        self._silences_by_job.clear()
         for silence in sorted(self.silences.values(), key=lambda silence: not silence.taken):
-            self._of_job.setdefault(silence.job, []).append(silence)
+            self._silences_by_job.setdefault(silence.job, []).append(silence)
 
-    def silence_of(self, subject: Subject, channel: str, now: int) -> Silence | None:
-        """Return the silence that holds back a subject now; if somebody has taken it, that one."""
+    def silence_of(self, subject: Subject, channel: str, now: TimeNs) -> Silence | None:
+        """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
         outage = subject.outage
         if outage.of_job:
             job, nodes = subject.name, outage.where
         else:
             node = node_of_alarm(subject.name)
             job, nodes = "", (node,) if node else ()
-        return silencing(chain(self._of_job.get(subject.name, ()), self._of_job.get("", ())), job, nodes, channel, now)
+        candidates = chain(self._silences_by_job.get(subject.name, ()), self._silences_by_job.get("", ()))
+        return silencing(candidates, job, nodes, channel, now)
 
-    def holds_back(self, notification: Notification, now: int) -> bool:
-        """Whether a notification is only about trouble that has been silenced since it was made."""
+    def holds_back(self, notification: Notification, now: TimeNs) -> bool:
+        """Return whether all of a waiting notification is about failures that have been silenced since."""
         return not any(
             subject.calms or self.silence_of(subject, notification.channel, now) is None
             for subject in notification.subjects

@@ -1,4 +1,4 @@
-"""What the leader keeps beside its board to tell people of trouble."""
+"""Bundles the leader's in-memory state for alerts. The functions in `features/alerts/routing` all work on it."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.teams import Teams
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.silence import Silence
@@ -17,8 +18,8 @@ from dkronpy.features.alerts.state.outbox import Outbox
 
 
 class Alerts:
-    """The agenda, the outbox and the teams that belong to one loaded board. `after` is how long (ns) the first failure
-    waits for others."""
+    """The pending alerts, the notifications and the teams. It is rebuilt whenever the scheduler state is loaded.
+    `after` is how long the first failure waits for others, so that they can share a message."""
 
     def __init__(
         self,
@@ -28,27 +29,26 @@ class Alerts:
         roles: Mapping[str, Role],
         alarms: Mapping[str, Alarm],
         silences: Mapping[str, Silence],
-        after: int,
+        after: DurationNs,
     ) -> None:
         self.board = board
         self.outbox = outbox
-        # Leaders older than notifications drop that field of the cursor.
+        # The cursor stores the id of the last notification batch. A leader of a release without notifications drops it.
         notified = board.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
         self.agenda = Agenda(alarms, silences, notified=notified, after=after)
-        self.overdue_at = 0
-        """When (ns) to look for overdue runs again."""
+        self.overdue_at: TimeNs = 0
         self._roles = dict(roles)
         self._teams = Teams(self._roles.values())
         outbox.give_up_deleted(board.now)
         self.agenda.load(board.states, board.now)
 
     def set_channel(self, name: str, channel: Channel | None) -> None:
-        """Note that a channel has changed, or is deleted."""
+        """Apply a changed channel. None means that the channel was deleted."""
         self.outbox.set_channel(name, channel, self.board.now)
         self.agenda.channels_changed(self.board.now)
 
     def set_role(self, name: str, role: Role | None) -> None:
-        """Note that a role has changed, or is deleted."""
+        """Apply a changed or deleted (None) access role. The roles define which team a job belongs to."""
         if role is None:
             self._roles.pop(name, None)
         else:

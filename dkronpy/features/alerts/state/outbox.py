@@ -1,4 +1,7 @@
-"""The notifications in the store: when each may be sent, in which order, and what became of it."""
+"""Keeps the leader's notifications: merges and delays them, schedules retries, and falls back to default channels.
+
+A notification has one *subject* for each job or alarm that it is about. A receiver is a pair of channel name and mail
+address. The address is only set for the pseudo-channel `owner`, which mails a job's owner."""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.alert_state import Receiver
 from dkronpy.core.model.job import JobState
 from dkronpy.core.model.outage import OWNER, Occasion, Problem
-from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, Subject
 from dkronpy.features.alerts.state.recipients import defaults
@@ -20,64 +23,59 @@ from dkronpy.features.alerts.state.silences import quiet_until
 from dkronpy.features.alerts.state.timing import SPACING
 
 MAX_SUBJECTS: Final = 100
-"""How many jobs a notification lists."""
 MAX_KEPT: Final = 500
-"""How many notifications are kept."""
 KEPT: Final = 30 * DAY
-"""How long (ns) they are kept."""
 FIRST_WAIT: Final = 10 * SECOND
-"""The time (ns) before the second attempt. It doubles with each attempt."""
-LONGEST_WAIT, LONGEST_URGENT_WAIT = 5 * MINUTE, MINUTE
+LONGEST_WAIT: Final = 5 * MINUTE
+LONGEST_URGENT_WAIT: Final = MINUTE
 TRIED_FOR: Final = 3 * DAY
-"""How long (ns) the waits between a notification's attempts may add up to."""
-_IMMINENT: Final = 3 * SECOND
-"""A notification that is due within this time (ns) may be on its way before a change is committed."""
-_OF_OWNER: Final = Channel()
-"""The rules for mails to owners."""
+"""A notification is given up when the delays between its attempts add up to this time."""
+_SEND_MARGIN_NS: Final = 3 * SECOND
+"""A notification that is due this soon is not changed, because it may be sent before the change is committed."""
+_OWNER_CHANNEL_DEFAULTS: Final = Channel()
 LastWords = dict[Receiver, tuple[Notification, Subject]]
 
 
-class _Story(NamedTuple):
-    """What news about several jobs has in common."""
+class _CauseKey(NamedTuple):
+    """The key by which the failures, or the recoveries, of several jobs are collected into one message."""
 
     cause: str
-    """A node that is away, or what their outputs name."""
-    good: bool
+    """The name of an absent node, or a cause that was found in the jobs' output."""
+    is_recovery: bool
 
 
 class Delivery(msgspec.Struct, frozen=True):
-    """The result of an attempt to send a notification at the time `at` (ns). Without an `error`, it was sent."""
+    """The result of an attempt to send a notification. An empty `error` means success."""
 
     id: str
-    at: int
+    at: TimeNs
     error: str = ""
     rejected: bool = False
-    """Whether the receiver rejects it for good."""
+    """Whether the receiver has rejected the notification permanently."""
 
 
 class Outbox:
     """The channels, and the notifications to them."""
 
     def __init__(
-        self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, int]
+        self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, TimeNs]
     ) -> None:
         self.channels = dict(channels)
         self.changed = dict(changed)
-        """When (ns) each channel was last changed."""
         self.notifications = {id: notifications[id] for id in sorted(notifications)}
-        """By id, oldest first."""
+        """The notifications by id, oldest first."""
         self.unwritten: dict[str, None] = {}
-        """Ids of notifications that are new, changed or deleted."""
+        """The ids of the new, changed or deleted notifications that remain to be committed, as an ordered set."""
         self.deliveries: deque[Delivery] = deque()
         self.forwarded = [one.name for old in notifications.values() for one in old.subjects if one.instead_of]
-        """Jobs whose news went to default channels, which the agenda has yet to learn."""
+        """The jobs whose messages went to default channels as a fallback, and that must be evaluated again."""
 
     def channel(self, name: str) -> Channel:
-        """Return a channel, or the rules for `owner`."""
-        return self.channels.get(name, _OF_OWNER)
+        """Return a channel. `owner` has no record, and gets the default settings."""
+        return self.channels.get(name, _OWNER_CHANNEL_DEFAULTS)
 
-    def set_channel(self, name: str, channel: Channel | None, now: int) -> None:
-        """Note that a channel has changed, which may have repaired it. Give up what was to be sent to a deleted one."""
+    def set_channel(self, name: str, channel: Channel | None, now: TimeNs) -> None:
+        """Apply a changed or deleted (None) channel. An edit may have repaired it, so retry its messages at once."""
         if channel is None:
             self.channels.pop(name, None)
             self.give_up_deleted(now)
@@ -85,23 +83,23 @@ class Outbox:
         self.channels[name], self.changed[name] = channel, now
         for id, notification in self._waiting((name, ""), now):
             if notification.attempts or notification.digest:
-                quiet = quiet_until(channel.quiet, now) if notification.digest else 0
-                self._put(id, replace(notification, not_before=max(quiet, now)))
+                quiet_end = quiet_until(channel.quiet, now) if notification.digest else 0
+                self._put(id, replace(notification, not_before=max(quiet_end, now)))
 
-    def give_up_deleted(self, now: int) -> None:
+    def give_up_deleted(self, now: TimeNs) -> None:
         """Give up what was to be sent to channels that no longer exist."""
-        for id, one in list(self.notifications.items()):
-            if not one.ended and one.channel != OWNER and one.channel not in self.channels:
-                self._put(id, self._forward(replace(one, ended=now, error="the channel was deleted"), now))
+        for id, notification in list(self.notifications.items()):
+            if not notification.ended and notification.channel != OWNER and notification.channel not in self.channels:
+                self._put(id, self._forward(replace(notification, ended=now, error="the channel was deleted"), now))
 
-    def may_have_told(self, job: str, since: int) -> bool:
-        """Whether a message about the job was sent at this time (ns) or later, or may be on its way. It says what held
-        then."""
+    def may_have_told(self, job: str, since: TimeNs) -> bool:
+        """Return whether a message about the job was sent at `since` or later, or still waits. A message shows the
+        job's state at the time of sending."""
         recent = (one for one in self.notifications.values() if not 0 < one.ended < since)
         return any(subject.name == job for notification in recent for subject in notification.subjects)
 
     def last_words(self) -> dict[str, LastWords]:
-        """Return the newest message about each job, also if it still waits."""
+        """Return the newest message for each job and receiver, including unsent messages."""
         newest: dict[str, LastWords] = {}
         for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
             receiver = _receiver(notification)
@@ -110,8 +108,8 @@ class Outbox:
                     newest.setdefault(subject.name, {})[receiver] = notification, subject
         return newest
 
-    def delays(self, receiver: Receiver, key: str, now: int) -> bool:
-        """Whether news waits because it was not urgent."""
+    def delays(self, receiver: Receiver, key: str, now: TimeNs) -> bool:
+        """Return whether a message about the job or alarm `key` waits because it was not urgent."""
         return any(one.key == key and not one.urgent for _, old in self._waiting(receiver, now) for one in old.subjects)
 
     def _put(self, id: str, notification: Notification | None) -> None:
@@ -121,97 +119,102 @@ class Outbox:
             self.notifications[id] = notification
         self.unwritten[id] = None
 
-    def _to(self, receiver: Receiver) -> list[tuple[str, Notification]]:
+    def _addressed_to(self, receiver: Receiver) -> list[tuple[str, Notification]]:
         return [(id, one) for id, one in self.notifications.items() if _receiver(one) == receiver]
 
-    def _waiting(self, receiver: Receiver, now: int) -> list[tuple[str, Notification]]:
-        """Return the receiver's notifications that are neither sent nor on their way."""
-        return [(id, one) for id, one in self._to(receiver) if not one.ended and one.not_before > now + _IMMINENT]
+    def _waiting(self, receiver: Receiver, now: TimeNs) -> list[tuple[str, Notification]]:
+        """Return the receiver's unsent notifications that can still be changed safely."""
+        soon = now + _SEND_MARGIN_NS
+        return [(id, one) for id, one in self._addressed_to(receiver) if not one.ended and one.not_before > soon]
 
     # ---- adding
 
-    def add(self, receiver: Receiver, subjects: Iterable[Subject], now: int) -> None:
-        """Tell a receiver about each team: in one notification, and in one that waits for what it may not get now."""
+    def add(self, receiver: Receiver, subjects: Iterable[Subject], now: TimeNs) -> None:
+        """Queue subjects for a receiver, in separate notifications for each team. The new subjects replace waiting
+        subjects about the same job or alarm."""
         newest = {_topic(subject): subject for subject in subjects}
         for id, notification in self._waiting(receiver, now):
             for old in notification.subjects:
                 if (topic := _topic(old)) in newest:
-                    newest[topic] = _instead_of(old, newest[topic])
+                    newest[topic] = _supersede(old, newest[topic])
             self._withdraw(id, newest)
         by_team: dict[str, list[Subject]] = {}
         for subject in newest.values():
             by_team.setdefault(subject.team, []).append(subject)
-        for team, own in by_team.items():
-            self._add_of_team(receiver, team, own, now)
+        for team, team_subjects in by_team.items():
+            self._add_for_team(receiver, team, team_subjects, now)
 
-    def _add_of_team(self, receiver: Receiver, team: str, subjects: Sequence[Subject], now: int) -> None:
+    def _add_for_team(self, receiver: Receiver, team: str, subjects: Sequence[Subject], now: TimeNs) -> None:
+        """Group subjects by the time when they may be sent (0 for now). Quiet hours, the channel's hourly limit, and a
+        recent message about the same cause can each delay a subject."""
         channel = self.channel(receiver[0])
-        quiet, recent = quiet_until(channel.quiet, now), self._recent(receiver, team, now)
-        by_time: dict[int, list[Subject]] = {}
-        collected = self._collected(receiver, team, now)
-        limited: set[int] = set()
+        quiet_end, recent = quiet_until(channel.quiet, now), self._recent_by_owner(receiver, team, now)
+        by_time: dict[TimeNs, list[Subject]] = {}
+        grouped = self._grouping_deadlines(receiver, team, now)
+        limited: set[TimeNs] = set()
         for subject in subjects:
-            times = recent.get(subject.owner, ()) if _is_limited(subject) else ()
-            full = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
+            times = recent.get(subject.owner, ()) if _is_rate_limited(subject) else ()
+            limited_until = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
             at_once = subject.urgent or (channel.keeps_incidents and subject.calms)
-            time = max(quiet, full) or collected.get(_story(subject), 0)
+            time = max(quiet_end, limited_until) or grouped.get(_cause_key(subject), 0)
             by_time.setdefault(0 if at_once else time, []).append(subject)
-            limited.add(full)
+            limited.add(limited_until)
         for time, group in by_time.items():
-            used = (len(recent.get(subject.owner, ())) for subject in group if _is_limited(subject))
+            used = (len(recent.get(subject.owner, ())) for subject in group if _is_rate_limited(subject))
             last = channel.limit > 1 and channel.limit - 1 in used
             blank = Notification(
-                receiver[0], now, (), receiver[1], last=last, not_before=time, digest=0 < quiet == time
+                receiver[0], now, (), receiver[1], last=last, not_before=time, digest=0 < quiet_end == time
             )
             owners = {subject.owner for subject in group if time in limited}
-            waiting = self._joinable(receiver, team, owners, time, now) if time else None
-            self._fill(*(waiting or ("", blank)), group)
+            waiting = self._find_joinable(receiver, team, owners, time, now) if time else None
+            self._add_subjects(*(waiting or ("", blank)), group)
 
     def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
-        """Take out of a notification what a newer one says better."""
+        """Remove outdated subjects from a notification, and delete the notification if nothing remains."""
         notification = self.notifications[id]
-        left = tuple(subject for subject in notification.subjects if _topic(subject) not in outdated)
-        if len(left) < len(notification.subjects) and (left or not notification.more):
-            self._put(id, replace(notification, subjects=left) if left else None)
+        remaining = tuple(subject for subject in notification.subjects if _topic(subject) not in outdated)
+        if len(remaining) < len(notification.subjects) and (remaining or not notification.more):
+            self._put(id, replace(notification, subjects=remaining) if remaining else None)
 
-    def _recent(self, receiver: Receiver, team: str, now: int) -> dict[str, list[int]]:
-        """Return, for each owner in a team, when the notifications of the last hour were made that count towards its
-        limit."""
-        recent: dict[str, list[int]] = {}
-        for _, notification in self._to(receiver):
+    def _recent_by_owner(self, receiver: Receiver, team: str, now: TimeNs) -> dict[str, list[TimeNs]]:
+        """Return, by job owner, the creation times of the team's notifications that count towards the hourly limit."""
+        recent: dict[str, list[TimeNs]] = {}
+        for _, notification in self._addressed_to(receiver):
             if notification.made > now - HOUR and notification.team == team:
-                for owner in {subject.owner for subject in notification.subjects if _is_limited(subject)}:
+                for owner in {subject.owner for subject in notification.subjects if _is_rate_limited(subject)}:
                     recent.setdefault(owner, []).append(notification.made)
         return recent
 
-    def _collected(self, receiver: Receiver, team: str, now: int) -> dict[_Story | None, int]:
-        """Return until when (ns) news is collected about each cause that the receiver has just been told of."""
-        times: dict[_Story | None, int] = {}
-        for _, one in self._to(receiver):
-            on_its_way = not one.ended and now - MINUTE < one.not_before <= now + _IMMINENT
-            sent = one.ended if one.sent else now if on_its_way else 0
-            if sent + HOUR > now and one.team == team:
-                for story in filter(None, map(_story, one.subjects)):
-                    times[story] = max(times.get(story, 0), sent + (HOUR if story.good else SPACING))
-        return {story: time for story, time in times.items() if time > now}
+    def _grouping_deadlines(self, receiver: Receiver, team: str, now: TimeNs) -> dict[_CauseKey | None, TimeNs]:
+        """Return until when further messages are collected, for each cause that was recently sent to the receiver."""
+        times: dict[_CauseKey | None, TimeNs] = {}
+        for _, notification in self._addressed_to(receiver):
+            is_being_sent = not notification.ended and now - MINUTE < notification.not_before <= now + _SEND_MARGIN_NS
+            sent = now if is_being_sent else 0
+            if notification.sent:
+                sent = notification.ended
+            if sent + HOUR > now and notification.team == team:
+                for cause in filter(None, map(_cause_key, notification.subjects)):
+                    times[cause] = max(times.get(cause, 0), sent + (HOUR if cause.is_recovery else SPACING))
+        return {cause: time for cause, time in times.items() if time > now}
 
-    def _joinable(
-        self, receiver: Receiver, team: str, owners: Container[str], time: int, now: int
+    def _find_joinable(
+        self, receiver: Receiver, team: str, owners: Container[str], time: TimeNs, now: TimeNs
     ) -> tuple[str, Notification] | None:
-        """Return a notification of the team that waits until `time` (ns), or that is about the jobs of one of the
-        `owners`, who have reached the limit."""
+        """Return a waiting notification of the team to which subjects can be added. It either waits until about `time`,
+        or is about one of the `owners`, who have reached the hourly limit."""
         for id, old in reversed(self._waiting(receiver, now)):
             same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
             if same_wait and old.team == team and not old.attempts:
                 return id, old
         return None
 
-    def _fill(self, id: str, notification: Notification, subjects: Sequence[Subject]) -> None:
-        """Add subjects to a notification, which is new if it has no id. Those that don't fit are only counted, unless
-        each of them is an incident."""
+    def _add_subjects(self, id: str, notification: Notification, subjects: Sequence[Subject]) -> None:
+        """Add subjects to a notification, which is new if `id` is empty. Subjects beyond the limit are only counted,
+        except for paging services, which need every subject and get further notifications."""
         listed = (*notification.subjects, *subjects)
         if len(listed) > MAX_SUBJECTS:
-            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.of_job, _gravity(subject))))
+            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.of_job, _severity_key(subject))))
         pages = [listed[start : start + MAX_SUBJECTS] for start in range(0, len(listed), MAX_SUBJECTS)]
         if not self.channel(notification.channel).keeps_incidents:
             notification, pages = replace(notification, more=notification.more + len(listed) - len(pages[0])), pages[:1]
@@ -220,105 +223,109 @@ class Outbox:
             self._put(id or self._new_id(notification.made), replace(notification, subjects=page, reminder=reminder))
             id = ""
 
-    def _new_id(self, made: int) -> str:
+    def _new_id(self, made: TimeNs) -> str:
         """Return an id that sorts after all others."""
         return str(max(made, int(next(reversed(self.notifications), 0)) + 1))
 
-    def forget_old(self, now: int) -> None:
-        """Delete old notifications that were sent or given up. If there are too many, the team with the most loses its
-        oldest."""
-        counts, newer = Counter[str](), dict[str, int]()
+    def forget_old(self, now: TimeNs) -> None:
+        """Delete expired notifications that were sent or given up. If too many remain, delete the oldest notifications
+        of the team that has the most."""
+        counts, newer_count = Counter[str](), dict[str, int]()
         for id, notification in reversed(self.notifications.items()):
             if notification.ended:
-                newer[id] = counts[notification.team]
+                newer_count[id] = counts[notification.team]
                 counts[notification.team] += 1
-        for index, id in enumerate(sorted(newer, key=newer.__getitem__)):
+        for index, id in enumerate(sorted(newer_count, key=newer_count.__getitem__)):
             if index >= MAX_KEPT or self.notifications[id].made < now - KEPT:
                 self._put(id, None)
 
     # ---- results
 
-    def record(self, delivery: Delivery, now: int) -> None:
-        """Record the result of an attempt, and when to try again. A success withdraws what older notifications say
-        about the same topics, and releases all that failed before."""
+    def record(self, delivery: Delivery, now: TimeNs) -> None:
+        """Record the result of an attempt, and schedule a retry if it failed."""
         id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
         new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)
-        longest = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
+        max_delay = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
         if delivery.error and (delivery.rejected or old.attempts):
             new = self._forward(new, now)
-        if delivery.error and not delivery.rejected and new.attempts * longest < TRIED_FOR:
-            self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), longest)))
+        if delivery.error and not delivery.rejected and new.attempts * max_delay < TRIED_FOR:
+            # The delay doubles with each attempt. It is derived from the stored count, so it survives a change of
+            # leader.
+            self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), max_delay)))
             return
         self._put(id, replace(new, ended=at))
         if delivery.error:
             return
-        told = {_topic(subject) for subject in old.subjects}
-        for other, notification in self._to(_receiver(old)):
+        # Older unsent messages about the same jobs are out of date now.
+        sent_topics = {_topic(subject) for subject in old.subjects}
+        for other, notification in self._addressed_to(_receiver(old)):
             if other < id and not notification.ended:
-                self._withdraw(other, told)
+                self._withdraw(other, sent_topics)
+        # The receiver works again, so its other failed notifications needn't wait for their retry times.
         for other, notification in self._waiting(_receiver(old), now):
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
 
     def note_broken_again(self, id: str, states: Mapping[str, JobState]) -> None:
-        """Note which good news of a notification was out of date when it was sent just now."""
+        """Record which recovered jobs in a notification had failed again by the time it was sent."""
         notification = self.notifications.get(id)
         if notification is None or not notification.sent:
             return
-        good = {one.name: states[one.name].outage for one in notification.subjects if one.ended and one.name in states}
-        if names := tuple(name for name, outage in good.items() if outage and outage.is_broken(notification.ended)):
+        recovered = [subject.name for subject in notification.subjects if subject.ended]
+        outages = {name: states[name].outage for name in recovered if name in states}
+        if names := tuple(name for name, outage in outages.items() if outage and outage.is_broken(notification.ended)):
             self._put(id, replace(notification, broken_again=names))
 
-    # ---- what can't be delivered
+    # ---- falling back to the default channels
 
-    def _forward(self, failed: Notification, now: int) -> Notification:
-        """Give the bad news of a notification to each default channel once, and return it with a note of that. What
-        was itself forwarded has gone to all of them already."""
+    def _forward(self, failed: Notification, now: TimeNs) -> Notification:
+        """Copy the job failures in an undeliverable notification to each default channel once, and return the
+        notification with these channels recorded. Subjects that are such copies themselves are not forwarded again."""
         subjects = [
-            replace(one, instead_of=failed.channel, undelivered=failed.error)
-            for one in failed.subjects
-            if one.outage.of_job and not _is_good_news(one) and not one.instead_of
+            replace(subject, instead_of=failed.channel, undelivered=failed.error)
+            for subject in failed.subjects
+            if subject.outage.of_job and not _is_good_news(subject) and not subject.instead_of
         ]
         names = [name for name in defaults(self.channels) if name not in (failed.channel, *failed.offered_to)]
         for name in names:
             new = self._unknown_to(name, subjects, failed.made)
             self.add((name, ""), new, now)
-            self.forwarded += [one.name for one in new]
+            self.forwarded += [subject.name for subject in new]
             if new and failed.more:
                 self._count_unlisted(name, failed)
         return replace(failed, offered_to=(*failed.offered_to, *names))
 
-    def _unknown_to(self, channel: str, subjects: Sequence[Subject], since: int) -> list[Subject]:
-        """Return the subjects that concern a channel, and that it has not been given anyway since this time (ns)."""
+    def _unknown_to(self, channel: str, subjects: Sequence[Subject], since: TimeNs) -> list[Subject]:
+        """Return the subjects that suit a channel, except any that it has received since `since` or is about to."""
         known: dict[tuple[str, bool], int] = {}
-        for _, other in self._to((channel, "")):
-            for one in () if 0 < other.ended < since else other.subjects:
-                known[_topic(one)] = max(known.get(_topic(one), 0), one.outage.due)
+        for _, other in self._addressed_to((channel, "")):
+            for subject in () if 0 < other.ended < since else other.subjects:
+                known[_topic(subject)] = max(known.get(_topic(subject), 0), subject.outage.due)
         if self.channels[channel].keeps_incidents:
-            subjects = [one for one in subjects if not one.ended and one.trend is None]
-        return [one for one in subjects if known.get(_topic(one), 0) < one.outage.due]
+            subjects = [subject for subject in subjects if not subject.ended and subject.trend is None]
+        return [subject for subject in subjects if known.get(_topic(subject), 0) < subject.outage.due]
 
     def _count_unlisted(self, channel: str, failed: Notification) -> None:
-        """Add the jobs that a forwarded notification has only counted to the channel's next one."""
-        for id, one in reversed(self._to((channel, ""))):
-            if id in self.unwritten and not one.ended and one.team == failed.team:
-                self._put(id, replace(one, more=one.more + failed.more))
+        """Add the number of unlisted jobs in a forwarded notification to the default channel's new notification."""
+        for id, notification in reversed(self._addressed_to((channel, ""))):
+            if id in self.unwritten and not notification.ended and notification.team == failed.team:
+                self._put(id, replace(notification, more=notification.more + failed.more))
                 return
 
 
 def _is_good_news(subject: Subject) -> bool:
-    """Whether it only calms a receiver that has heard of the trouble."""
+    """Return whether the subject only resolves or acknowledges an outage that the receiver knows of."""
     return subject.is_recovery or subject.occasion in (Occasion.TAKEN, Occasion.CLOSED)
 
 
-def _story(subject: Subject) -> _Story | None:
-    """Return the story with which a subject is collected. What another channel could not take has waited enough."""
+def _cause_key(subject: Subject) -> _CauseKey | None:
+    """Return the subject's common cause, or None. A forwarded subject has none, because it has waited long enough."""
     outage = subject.outage
     cause = outage.node or outage.cause
-    collected = cause and outage.of_job and subject.occasion is Occasion.NEWS and not subject.instead_of
-    return _Story(cause, _is_good_news(subject)) if collected else None
+    grouped = cause and outage.of_job and subject.occasion is Occasion.NEWS and not subject.instead_of
+    return _CauseKey(cause, _is_good_news(subject)) if grouped else None
 
 
 def _receiver(notification: Notification) -> Receiver:
@@ -326,16 +333,16 @@ def _receiver(notification: Notification) -> Receiver:
 
 
 def _topic(subject: Subject) -> tuple[str, bool]:
-    """Subjects with the same topic outdate each other."""
+    """Return a key such that a newer subject replaces an older subject with the same key."""
     return subject.key, subject.trend is not None
 
 
-def _is_limited(subject: Subject) -> bool:
+def _is_rate_limited(subject: Subject) -> bool:
     return subject.outage.of_job and not subject.urgent
 
 
-def _instead_of(old: Subject, new: Subject) -> Subject:
-    """Return a subject as it must be told if an older one about the same topic was never sent."""
+def _supersede(old: Subject, new: Subject) -> Subject:
+    """Adjust the subject `new` for replacing `old`, which was never sent and which the receiver doesn't know."""
     if old.ended or old.anew or old.occasion is Occasion.RETURNED:
         new = replace(new, anew=True)
     if old.ended or not old.occasion.is_first:
@@ -348,8 +355,8 @@ def _instead_of(old: Subject, new: Subject) -> Subject:
 # ---- The order of sending.
 
 
-def in_order(unsent: Mapping[str, Notification], now: int) -> Iterator[tuple[str, Notification]]:
-    """Yield the notifications that are due, the worst first. None overtakes an older one about the same topic."""
+def in_order(unsent: Mapping[str, Notification], now: TimeNs) -> Iterator[tuple[str, Notification]]:
+    """Yield the due notifications, most severe first. None overtakes an older notification about the same job."""
     due: list[tuple[str, Notification]] = []
     earlier: set[tuple[Receiver, tuple[str, bool]]] = set()
     for id, notification in sorted(unsent.items()):
@@ -358,11 +365,11 @@ def in_order(unsent: Mapping[str, Notification], now: int) -> Iterator[tuple[str
             if earlier.isdisjoint(topics):
                 due.append((id, notification))
             earlier |= topics
-    yield from sorted(due, key=lambda entry: min(map(_gravity, entry[1].subjects)))
+    yield from sorted(due, key=lambda entry: min(map(_severity_key, entry[1].subjects)))
 
 
-def _gravity(subject: Subject) -> tuple[bool, ...]:
-    """Sort the worst first."""
+def _severity_key(subject: Subject) -> tuple[bool, ...]:
+    """Return a sort key that puts the most severe subject first."""
     problem = subject.outage.problem
     return (
         subject.ended > 0,

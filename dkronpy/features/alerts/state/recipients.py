@@ -1,4 +1,5 @@
-"""Picks the channels that are told about a job."""
+"""Selects the channels that are notified about a job or a cluster alarm. The pseudo-channel `owner` stands for mail to
+the job's `owner_email`."""
 
 from __future__ import annotations
 
@@ -12,11 +13,11 @@ from dkronpy.features.alerts.model.channel import Channel, Receives, Rule
 
 
 def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
-    """Return the names of the job's channels: those that it names, or else those with a rule for it, or else the
-    default ones; and then those that receive all jobs of its level. A job that names nobody has none."""
+    """Return the channels that the job names, or else the channels with a matching rule, or else the default channels.
+    Add the channels whose `receives` covers the job. An empty `notify.to` turns all of them off."""
     if job.notify.to is None:
-        ruled = [name for name, channel in channels.items() if any(selects(rule, job) for rule in channel.rules)]
-        own = ruled or defaults(channels)
+        matching = [name for name, channel in channels.items() if any(selects(rule, job) for rule in channel.rules)]
+        own = matching or defaults(channels)
     elif job.notify.to:
         own = reachable(job, job.notify.to, channels)
     else:
@@ -26,13 +27,13 @@ def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
 
 
 def reachable(job: Job, names: Sequence[str], channels: Mapping[str, Channel]) -> list[str]:
-    """Return the channels of these names. The default channels stand in for those that are missing."""
-    lacking = missing(job, names, channels)
-    return [*dict.fromkeys([name for name in names if name not in lacking] + (defaults(channels) if lacking else []))]
+    """Return the valid channels among `names`, plus the default channels if any name is invalid."""
+    invalid = missing(job, names, channels)
+    return [*dict.fromkeys([name for name in names if name not in invalid] + (defaults(channels) if invalid else []))]
 
 
 def missing(job: Job, names: Iterable[str], channels: Container[str]) -> dict[str, str]:
-    """Return those of the names that stand for no receiver, each with the reason in words."""
+    """Return the `names` that lead to no receiver, each with the reason."""
     return {
         name: "the job has no owner_email" if name == OWNER else f"there is no channel {name}"
         for name in names
@@ -49,7 +50,7 @@ def defaults(channels: Mapping[str, Channel]) -> list[str]:
 
 
 def cluster_recipients(channels: Mapping[str, Channel], *, urgent: bool) -> list[str]:
-    """Return the names of the channels that are told of an alarm."""
+    """Return the names of the channels that are notified of an alarm."""
     return [name for name, one in channels.items() if one.cluster or one.default or _receives(one, urgent=urgent)]
 
 

@@ -1,4 +1,4 @@
-"""When a failure is worth a message, and when it is morning."""
+"""Decides when a job's outage is long enough for a notification, and when reminders that can wait are sent."""
 
 from __future__ import annotations
 
@@ -9,31 +9,32 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import SLOW, Outage, Problem
 from dkronpy.core.schedule.zones import DAY as SECONDS_A_DAY
 from dkronpy.core.schedule.zones import zone_or_utc
-from dkronpy.core.values.units import DAY, MINUTE, SECOND
+from dkronpy.core.values.units import DAY, MINUTE, SECOND, TimeNs
 from dkronpy.features.alerts.state.silences import next_quiet, quiet_until
 
 MORNING: Final = 9 * 3600
-"""The second of the day for messages that are never urgent."""
 SPACING: Final = 15 * MINUTE
-"""The least time (ns) between two messages about one cause, and how long a job must stay well after a relapse."""
+"""The minimum time between two messages about one cause. A job that failed again soon after a recovery must also work
+for this long before its next recovery is reported."""
 
 
-def is_ripe(job: Job, outage: Outage, now: int) -> bool:
-    """Return whether an outage is as long as the job's `after` asks for. A number of failures doesn't delay what the
-    next run won't mend: a run that hangs or waits, or a fire that can't start although no node is away."""
+def is_ripe(job: Job, outage: Outage, now: TimeNs) -> bool:
+    """Return whether an outage has reached the duration or number of failures in the job's `notify.after`."""
     notify, problems = job.notify, {outage.problem, outage.newest}
+    # The number of failures is ignored for problems that the next run won't fix: a run that hangs or waits, or a run
+    # that can't start although no node is away.
     cannot_start = Problem.MISSED in problems and not (outage.node or outage.blocked_by or job.external)
     stuck = not outage.ended and (cannot_start or outage.overdue or outage.problem in SLOW)
     lasted = not notify.patience or (outage.ended or now) >= outage.since + notify.patience
     return lasted and (stuck or outage.count >= notify.failures)
 
 
-def morning(after: int, timezone: str, quiet: tuple[Blackout, ...] = ()) -> int:
-    """Return the first morning (ns) from a time on. If a channel's quiet time ends within a day, that is just before
-    its digest is sent."""
+def morning(after: TimeNs, timezone: str, quiet: tuple[Blackout, ...] = ()) -> TimeNs:
+    """Return the first 9:00 local time from `after` on. If a channel's `quiet` hours end within a day, return a time
+    just before their end instead, so that the message joins the digest that is sent then."""
     end = quiet_until(quiet, after) or quiet_until(quiet, next_quiet(quiet, after) or after)
     if after < end <= after + DAY:
         return end - MINUTE
-    here = zone_or_utc(timezone)
-    local = here.to_local(after // SECOND)
-    return here.to_utc(local + (MORNING - local) % SECONDS_A_DAY) * SECOND
+    zone = zone_or_utc(timezone)
+    local = zone.to_local(after // SECOND)
+    return zone.to_utc(local + (MORNING - local) % SECONDS_A_DAY) * SECOND

@@ -7,6 +7,7 @@ from collections.abc import Callable
 import msgspec
 
 from dkronpy.core.model.auth.activity import Action, ObjectKind
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import ALARMS, GROWTH
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.untagged import Growth
@@ -22,11 +23,11 @@ def open_alarms(mirror: Mirror) -> dict[str, Alarm]:
 
 class Alarms(Writer):
     async def begin(self, name: str, alarm: Alarm) -> None:
-        """Record an alarm. If another server has recorded the same one, keep that."""
+        """Store an alarm, unless an open alarm with this name already exists."""
         await self._update(ALARMS, name, lambda old: alarm if old is None or old.ended else old)
 
     async def take_over(self, name: str, by: str) -> None:
-        """Make another server responsible for ending the alarm, because the one that raised it is gone."""
+        """Make the server `by` responsible for ending the alarm, because the server that raised it is gone."""
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
 
     async def reword(self, name: str, text: str) -> None:
@@ -34,24 +35,24 @@ class Alarms(Writer):
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, text=text))
 
     async def end(self, name: str, text: str = "") -> None:
-        """Record that the fault is over, with a new text of one sentence if the old one no longer holds."""
-        words = {"text": text, "title": text} if text else {}
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, **words, ended=self._now()))
+        """Record that the fault is over. A non-empty `text` of one sentence replaces the alarm's text and title."""
+        fields = {"text": text, "title": text} if text else {}
+        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, **fields, ended=self._now()))
 
     async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
         """Change an alarm that is open."""
         await self._update(ALARMS, name, lambda old: old if old is None or old.ended else change(old))
 
-    async def note_alone(self, created: int) -> None:
-        """Record that the jobs created up to this time (ns) have been in a cluster of one node."""
+    async def note_alone(self, created: TimeNs) -> None:
+        """Record that the jobs created up to this time have been in a cluster of one node."""
 
         def make(old: Growth | None) -> Growth:
             return Growth(created) if old is None else Growth(max(old.alone, created), old.accepted)
 
         await self._update(GROWTH, None, make)
 
-    async def accept_untagged(self, created: int, *, by: str) -> None:
-        """Raise no alarm about the jobs without tags that were created up to this time (ns)."""
+    async def accept_untagged(self, created: TimeNs, *, by: str) -> None:
+        """Record that the untagged jobs created up to this time are meant to run on every node, and need no alarm."""
 
         def make(old: Growth | None) -> Growth:
             return Growth(0, created) if old is None else Growth(old.alone, max(old.accepted, created))

@@ -1,4 +1,4 @@
-"""Channels, whose secrets are sealed in the store."""
+"""Validates, writes and deletes notification channels for the API. Their secrets are encrypted in the store."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _decode = msgspec.json.Decoder(Secrets).decode
 
 
 class ChannelChange(NamedTuple):
-    """What a write does. `old` is None for a new channel. `secrets` names the secrets that differ."""
+    """The result of writing a channel. `old` is None for a new channel, and `secrets` names the changed secrets."""
 
     old: ChannelRecord | None
     new: ChannelRecord
@@ -55,7 +55,7 @@ class Channels(SealedRecords[ChannelRecord]):
         values = dict(by_path(record.channel.document()))
         secrets = self._readable_secrets(name, record) or dict.fromkeys(record.secrets, record.sealed)
         values |= {field: Concealed(secret, values.get(field) or MASK) for field, secret in secrets.items()}
-        if body := values.get("webhook.body"):  # some services want their key there
+        if body := values.get("webhook.body"):  # the body may contain an API key
             values["webhook.body"] = Concealed(body)
         return values
 
@@ -67,29 +67,28 @@ class Channels(SealedRecords[ChannelRecord]):
         return tuple(field for field in {**before, **after} if before.get(field) != after.get(field))
 
     def opened(self, name: str) -> Channel:
-        """Return a channel with its secrets. Raises Unusable."""
+        """Return a channel with its secrets. Raises an error if the channel is missing or can't be decrypted."""
         record = self._get(name)
         if record is None:
             raise Unusable(no_channel(name))
         if (fault := self.fault(name, record)) is not None:
             raise Unusable(fault)
-        return join_secrets(record.channel, self._secrets(name, record))
+        return join_secrets(record.channel, self._decrypt_secrets(name, record))
 
     def fault(self, name: str, record: ChannelRecord) -> str | None:
-        """Return why the secrets of a channel can't be read, and the fix; None if they can."""
+        """Return why a channel's secrets can't be decrypted and how to fix that, or None if they can."""
         if self._readable_secrets(name, record) is not None:
             return None
         secrets = " and ".join(record.secrets)
         return f"this server does not have the key that encrypts {secrets}: set them again, {OLD_KEY}"
 
-    def _secrets(self, name: str, record: ChannelRecord | None) -> Secrets:
-        """Raises NoKey."""
+    def _decrypt_secrets(self, name: str, record: ChannelRecord | None) -> Secrets:
         return _decode(self._open(name, record.sealed)) if record is not None and record.sealed else {}
 
     def _readable_secrets(self, name: str, record: ChannelRecord | None) -> Secrets | None:
-        """Return None if this server lacks the key."""
+        """Return the decrypted secrets, or None if this server lacks the key."""
         try:
-            return self._secrets(name, record)
+            return self._decrypt_secrets(name, record)
         except NoKey:
             return None
 
@@ -106,7 +105,7 @@ class Channels(SealedRecords[ChannelRecord]):
         the server that they were given for. With `dry_run`, write nothing. Raises SpecError, as `check` may do."""
 
         def make(old: ChannelRecord | None) -> ChannelRecord:
-            return self._record(name, data, old, by, check)
+            return self._build_record(name, data, old, by, check)
 
         if dry_run:
             old = self._get(name)
@@ -115,7 +114,7 @@ class Channels(SealedRecords[ChannelRecord]):
             old, new = await self._put(name, make, by=by)
         return ChannelChange(old, new, self._hidden_changes(name, old, new))
 
-    def _record(
+    def _build_record(
         self,
         name: str,
         data: Mapping[str, Any],
@@ -129,11 +128,12 @@ class Channels(SealedRecords[ChannelRecord]):
         if stored is None and kept:
             raise SpecError([(field, NOT_OPENED) for field in kept])
         stored = stored or {}
-        channel = _checked(with_secrets(data, {field: stored[field] for field in kept}))
+        channel = _validate_channel(with_secrets(data, {field: stored[field] for field in kept}))
         if errors := [*self._escalation_errors(name, channel), *self._team_errors(name, channel, old)]:
             raise SpecError(errors)
         check(channel)
         public, secrets = split_secrets(channel)
+        # Otherwise a user who may edit the channel could have its stored password sent to a server of their choice.
         if old is not None and server_of(public) != (where := server_of(old.channel)):
             bound = [field for field in kept if is_bound(field)]
             if bound:
@@ -141,23 +141,24 @@ class Channels(SealedRecords[ChannelRecord]):
                 raise SpecError([(field, f"was given for {where}: {fix}") for field in bound])
         if old is not None and (public, secrets) == (old.channel, stored):
             return old
-        sealed = ""
+        ciphertext = ""
         if secrets:
             try:
-                sealed = self._seal(name, msgspec.json.encode(secrets))
+                ciphertext = self._seal(name, msgspec.json.encode(secrets))
             except NoKey:
                 raise SpecError([(field, NOT_SEALED) for field in secrets]) from None
-        return ChannelRecord(public, sealed, self._now(), by, tuple(secrets))
+        return ChannelRecord(public, ciphertext, self._now(), by, tuple(secrets))
 
     def _escalation_errors(self, name: str, channel: Channel) -> Iterator[tuple[str, str]]:
-        for index, other in enumerate(_next_channels(channel)):
+        for index, other in enumerate(_escalation_targets(channel)):
             if other == name:
                 yield f"escalate.to.{index}", "is this channel, which has been told already: name another one"
             elif other != OWNER and other not in self._mirror.table(CHANNELS):
                 yield f"escalate.to.{index}", no_channel(other)
 
     def _team_errors(self, name: str, channel: Channel, old: ChannelRecord | None) -> Iterator[tuple[str, str]]:
-        """A channel that is older than the role may keep its setting, so that it can still be edited."""
+        """Refuse `receives` on a channel that belongs to a team, because it would reveal other teams' jobs."""
+        # A channel that had the setting before the team's role existed may keep it, so that it can still be edited.
         if channel.receives is None or (old is not None and old.channel.receives is channel.receives):
             return
         if roles := sorted(role for role, stored in self._mirror.roles.items() if fits(name, stored.value.claims)):
@@ -165,18 +166,17 @@ class Channels(SealedRecords[ChannelRecord]):
             yield "receives", f"would send the jobs of all teams to a channel of role {roles[0]!r}: {fix}"
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
-        """Delete a channel with its silences, and return it as it was; None if there is none. Raises HasDependents if
-        jobs or other channels name it."""
+        """Delete a channel with its silences, and return the deleted record, or None if there was none. Raises an error
+        if jobs or other channels still name the channel."""
 
         def check(_: ChannelRecord | None) -> None:
             jobs = {user: job.value for user, job in self._mirror.jobs.items() if name in job.value.notify.channels}
             if jobs:
-                field = (
-                    "notify.to" if any(name in (job.notify.to or ()) for job in jobs.values()) else "notify.escalate.to"
-                )
+                is_recipient = any(name in (job.notify.to or ()) for job in jobs.values())
+                field = "notify.to" if is_recipient else "notify.escalate.to"
                 raise HasDependents(field, f"jobs name channel {name!r}: {first_names(sorted(jobs))}")
             channels = self._mirror.table(CHANNELS).items()
-            if users := sorted(user for user, stored in channels if name in _next_channels(stored.value.channel)):
+            if users := sorted(user for user, stored in channels if name in _escalation_targets(stored.value.channel)):
                 raise HasDependents("escalate.to", f"channels escalate to channel {name!r}: {first_names(users)}")
 
         async def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
@@ -189,12 +189,11 @@ class Channels(SealedRecords[ChannelRecord]):
         return old
 
 
-def _next_channels(channel: Channel) -> tuple[str, ...]:
+def _escalation_targets(channel: Channel) -> tuple[str, ...]:
     return () if channel.escalate is None else channel.escalate.to
 
 
-def _checked(data: Mapping[str, Any]) -> Channel:
-    """Raises SpecError."""
+def _validate_channel(data: Mapping[str, Any]) -> Channel:
     channel = validated(Channel, data)
     if channel.notifier and (problems := notifier_problems(channel.notifier, channel.notifier_config)):
         raise SpecError([*problems])

@@ -1,4 +1,6 @@
-"""The faults of the whole cluster, in words for people. `docs/notifications.md` lists their alarms."""
+"""Detects and describes faults of the whole cluster, for the watchdog. A fault that lasts becomes an alarm.
+
+Dictionaries of faults are keyed by the alarm's name. `docs/notifications.md` lists all alarms."""
 
 from __future__ import annotations
 
@@ -8,9 +10,8 @@ from typing import Final
 from dkronpy.core.model.faults import ClusterCheck, Fault, RaisedBy
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.outage import OWNER
-from dkronpy.core.model.records import Pause
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.core.values.units import DAY, SECOND, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.message import sentence
 from dkronpy.features.alerts.model.notification import Notification
@@ -18,16 +19,15 @@ from dkronpy.features.feature import Host
 from dkronpy.util.plain_text import one_line
 
 LASTING: Final = 300.0
-"""Seconds after which most faults become alarms. A node can restart in that time."""
+"""Most faults become alarms after this time, which is long enough for a node to restart."""
 HISTORY_AWAY: Final = 120.0
 DEFERRED: Final = 900.0
-"""Mail servers may defer the first message of a new sender for some minutes."""
-LONG_PAUSE: Final = 86400 * SECOND
+"""This delay is longer, because mail servers may defer a new sender's first message for some minutes."""
+LONG_PAUSE: Final = DAY
 
 NAMED: Final = 5
-"""How many jobs or owners a message names."""
 NAMED_DOUBLED: Final = 20
-_UNHEARD: Final = (
+_CHANNEL_FAILURE_NOTE: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
     "after the repair."
 )
@@ -35,12 +35,6 @@ _UNHEARD: Final = (
 
 def cluster_checks(host: Host) -> list[ClusterCheck]:
     mirror = host.mirror
-
-    def history() -> dict[str, Fault]:
-        return {} if host.metrics.lead is None else history_faults(host.metrics.lead.history_away())
-
-    def pause() -> dict[str, Fault]:
-        return {} if mirror.pause is None or host.held() else pause_faults(mirror.pause.value, host.now())
 
     def channels() -> dict[str, Fault]:
         changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
@@ -58,8 +52,10 @@ def cluster_checks(host: Host) -> list[ClusterCheck]:
             repaired="All members of the store work again",
             raised_by=RaisedBy.LEADER_OR_DEPUTY,
         ),
-        ClusterCheck(name="history", probe=history, repaired="The run history can be written again"),
-        ClusterCheck(name="pause", probe=pause, repaired="Scheduling is no longer paused"),
+        ClusterCheck(
+            name="history", probe=lambda: _history_faults(host), repaired="The run history can be written again"
+        ),
+        ClusterCheck(name="pause", probe=lambda: _pause_faults(host), repaired="Scheduling is no longer paused"),
         ClusterCheck(
             name="channel",
             probe=channels,
@@ -103,9 +99,9 @@ def store_faults(nodes: Sequence[Member], failing_members: Mapping[str, str]) ->
     return faults
 
 
-def history_faults(seconds_away: float) -> dict[str, Fault]:
+def _history_faults(host: Host) -> dict[str, Fault]:
     faults: dict[str, Fault] = {}
-    if seconds_away > 0:
+    if host.metrics.lead is not None and host.metrics.lead.history_away() > 0:
         faults["history"] = Fault(
             "The run history can't be written.",
             "Jobs still run, and their results wait on the nodes' disks. "
@@ -115,9 +111,10 @@ def history_faults(seconds_away: float) -> dict[str, Fault]:
     return faults
 
 
-def pause_faults(pause: Pause, now: int) -> dict[str, Fault]:
+def _pause_faults(host: Host) -> dict[str, Fault]:
     faults: dict[str, Fault] = {}
-    if pause.holds and now - pause.since > LONG_PAUSE:
+    pause = None if host.mirror.pause is None or host.held() else host.mirror.pause.value
+    if pause is not None and pause.holds and host.now() - pause.since > LONG_PAUSE:
         by = f" by {pause.by}" if pause.by else ""
         reason = f": {pause.reason}" if pause.reason else ""
         faults["pause"] = Fault(
@@ -127,10 +124,13 @@ def pause_faults(pause: Pause, now: int) -> dict[str, Fault]:
     return faults
 
 
-def failing_channels(notifications: Iterable[Notification], changed: Mapping[str, int], now: int) -> dict[str, Fault]:
-    """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. One that was
-    rejected counts for a day, or until its channel is `changed` (ns) or deleted. What was given up otherwise doesn't
-    count: it would keep the alarm for weeks."""
+def failing_channels(
+    notifications: Iterable[Notification], changed: Mapping[str, TimeNs], now: TimeNs
+) -> dict[str, Fault]:
+    """Return a fault for each channel with a message that is being retried, unless a newer message was delivered.
+
+    A rejected message counts for a day, or until its channel is edited (`changed` has the times) or deleted. Other
+    abandoned messages don't count, because they would keep the alarm open for weeks."""
     failing: dict[str, dict[str, str]] = {}  # the newest error by channel and address
     for notification in sorted(notifications, key=lambda one: one.made):
         errors = failing.setdefault(notification.channel, {})
@@ -143,34 +143,34 @@ def failing_channels(notifications: Iterable[Notification], changed: Mapping[str
             if notification.ended > max(since, now - DAY):
                 errors[notification.address] = f"{notification.error}; that message is not sent again"
     return {
-        f"channel/{channel}": _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
+        f"channel/{channel}": _owner_mail_fault(errors) if channel == OWNER else _channel_fault(channel, errors)
         for channel, errors in failing.items()
         if errors
     }
 
 
-def _channel_fails(channel: str, errors: Mapping[str, str]) -> Fault:
+def _channel_fault(channel: str, errors: Mapping[str, str]) -> Fault:
     return Fault(
         f"Messages to the channel {channel} fail.",
-        f"{sentences([*errors.values()])} {_UNHEARD} To test the channel: dkron channel test {channel}",
+        f"{sentences([*errors.values()])} {_CHANNEL_FAILURE_NOTE} To test the channel: dkron channel test {channel}",
         DEFERRED,
     )
 
 
-def _owners_fail(errors: Mapping[str, str]) -> Fault:
-    """Return what to say about the owners with these addresses. The title names none of them, because people who may
-    not see their jobs can read it."""
+def _owner_mail_fault(errors: Mapping[str, str]) -> Fault:
+    """Return the fault that mails to job owners fail, given the errors by address. The title names no address, because
+    users who may not see those jobs can read it."""
     addresses = some([one_line(address, 100) for address in errors])
     return Fault(
         "Messages to owners of jobs fail.",
-        f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_UNHEARD} "
+        f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_CHANNEL_FAILURE_NOTE} "
         "To see which ones wait: dkron notification list",
         DEFERRED,
     )
 
 
-def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
-    """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
+def overdue_fires(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
+    """Return the fault that the leader ignores scheduled runs. `fires` has the time at which each job was due."""
     listed = some([f"{name} ({timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
     return Fault(
         f"{leader} leads, but does not start all jobs.",
@@ -191,7 +191,7 @@ def multiplied_jobs(names: Sequence[str]) -> Fault:
 
 
 def cut_off(server: str) -> Fault:
-    """Return the fault that a server sees neither the store nor a leader, although there is one."""
+    """Return the fault that a server sees neither the store nor the leader, although the cluster has a leader."""
     return Fault(
         f"The server {server} can't reach the store.",
         "Jobs run, but it can't take over if the leader fails. "
@@ -215,11 +215,9 @@ def some(names: Sequence[str], most: int = NAMED) -> str:
     return ", ".join(names[:most]) + more
 
 
-def timestamp(ns: int) -> str:
-    """Return a time in whole seconds."""
+def timestamp(ns: TimeNs) -> str:
     return rfc3339(ns - ns % SECOND)
 
 
 def sentences(texts: Sequence[str]) -> str:
-    """Return clauses as sentences."""
     return " ".join(map(sentence, texts))

@@ -19,17 +19,13 @@ from dkronpy.util.tls.outgoing import https_context
 log = logging.getLogger(__name__)
 
 HEARTBEAT_INTERVAL: Final = 60.0
-"""Seconds between two calls."""
 SOON: Final = 1.0
-"""Seconds between two checks of whether to begin."""
 HEARTBEAT_TIMEOUT: Final = 20.0
-"""Seconds that the monitor has to answer."""
 
 
-async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
-    """Call the URL each minute while the cluster `schedules`, until cancelled. A new leader begins at once. The URL is
-    secret, so the log only names its host."""
-    host = urlsplit(url).hostname
+async def call_monitor(url: str, is_scheduling: Callable[[], bool]) -> None:
+    """Call the URL each minute while `is_scheduling` returns true, until cancelled. A new leader begins at once."""
+    host = urlsplit(url).hostname  # the rest of the URL is secret, and must not be logged
     failing = False
     async with ClientSession(
         timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT),
@@ -38,7 +34,7 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
         max_field_size=LONGEST_HEADER,
     ) as session:
         while True:
-            if not schedules():
+            if not is_scheduling():
                 await asyncio.sleep(SOON)
                 continue
             started = asyncio.get_running_loop().time()
@@ -52,10 +48,10 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
 
 
 async def _call(session: ClientSession, url: str) -> str | None:
-    """Return why the call failed, without the URL, or None."""
+    """Call the URL. Return None on success, or else a reason that doesn't contain the URL."""
     try:
-        async with session.get(as_written(url), ssl=https_context()) as answer:
-            return None if answer.status < 400 else f"it answers with status {answer.status}"
+        async with session.get(as_written(url), ssl=https_context()) as response:
+            return None if response.status < 400 else f"it answers with status {response.status}"
     except TimeoutError:
         return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"
     except PROXY_ERRORS as error:

@@ -1,9 +1,10 @@
-"""How the faults of every node reach the servers: each server asks the nodes in turn."""
+"""Polls every live node for the faults that its own health checks have found. Each server's watchdog does this."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 import msgspec
@@ -13,76 +14,69 @@ from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member
 
 ROUND: Final = 10.0
-"""Seconds between two questions to a node, unless there are too many nodes for that."""
+"""The time between two requests to the same node. It is longer if the cluster has more than 100 nodes."""
 PAUSE: Final = 0.1
-"""Seconds between any two questions. So the cost does not grow beyond 100 nodes, and 1,000 take 100 s."""
+"""The time between any two requests. It caps the load in large clusters: polling 1,000 nodes takes 100 s."""
 TRIES: Final = 2
-"""How many questions in a row must fail before a node counts as unreachable. At the first one, it may be starting."""
+"""One failed request is not enough, because the node may be starting."""
 
 
 class NodeAnswer(msgspec.Struct, frozen=True):
-    """The `faults` that a node has last told; None if it has told none. `failures` counts the questions since then, and
-    `error` says why the newest one failed."""
+    """The `faults` that a node last reported, or None if it has never reported. `failures` counts the failed requests
+    since then, and `error` says why the last one failed."""
 
     faults: Faults | None = None
     failures: int = 0
     error: str = ""
 
 
+@dataclass(eq=False, repr=False)
 class Inquiry:
-    """Asks the living `nodes` for the server `name`, whose own faults are `own`."""
-
-    def __init__(
-        self,
-        name: str,
-        nodes: Callable[[], Sequence[Member]],
-        own: Callable[[], Faults],
-        ask: Callable[[Member], Awaitable[Faults | None]],
-    ) -> None:
-        self._name = name
-        self._nodes = nodes
-        self._own = own
-        self._ask = ask
-        self._answers: dict[str, NodeAnswer] = {}
+    _server_name: str
+    _nodes: Callable[[], Sequence[Member]]
+    _own_faults: Callable[[], Faults]
+    _request_faults: Callable[[Member], Awaitable[Faults | None]]
+    _results: dict[str, NodeAnswer] = field(default_factory=dict, init=False)
 
     async def run(self) -> None:
-        """Ask until cancelled. A node that hangs holds up no other."""
+        """Poll until cancelled. Each request has its own task, so a node that hangs delays no other node."""
         async with asyncio.TaskGroup() as group:
             while True:
-                others = self._others()
-                self._answers = {name: self._answers[name] for name in self._answers.keys() & others}
+                others = self._other_nodes()
+                self._results = {name: self._results[name] for name in self._results.keys() & others}
                 for node in others.values():
-                    group.create_task(self._hear(node), name=f"ask {node.name} for its faults")
+                    group.create_task(self._poll(node), name=f"ask {node.name} for its faults")
                     await asyncio.sleep(PAUSE)
                 await asyncio.sleep(max(ROUND - PAUSE * len(others), 0))
 
-    async def _hear(self, node: Member) -> None:
+    async def _poll(self, node: Member) -> None:
         try:
-            self._answers[node.name] = NodeAnswer(await self._ask(node))
+            self._results[node.name] = NodeAnswer(await self._request_faults(node))
         except ConnectionError as error:
-            last = self._answers.get(node.name, NodeAnswer())
-            self._answers[node.name] = NodeAnswer(last.faults, last.failures + 1, str(error))
+            last = self._results.get(node.name, NodeAnswer())
+            self._results[node.name] = NodeAnswer(last.faults, last.failures + 1, str(error))
 
     def faults(self) -> dict[str, Faults]:
-        """Return the faults of the living nodes, by name."""
-        faults = {self._name: in_short(self._own())}
-        for name in self._answers.keys() & self._others():
-            last = self._answers[name]
-            unreachable = {"unreachable": [f"{self._name} has tried: {last.error}"]} if last.failures >= TRIES else {}
-            faults[name] = {**(last.faults or {}), **unreachable}
+        """Return the faults of the live nodes, by name."""
+        faults = {self._server_name: in_short(self._own_faults())}
+        for name in self._results.keys() & self._other_nodes():
+            last = self._results[name]
+            faults[name] = dict(last.faults or {})
+            if last.failures >= TRIES:
+                faults[name] = {**faults[name], "unreachable": [f"{self._server_name} has tried: {last.error}"]}
         return faults
 
     def unasked(self) -> set[str]:
-        """Return the living nodes that have neither answered nor failed to."""
-        return self._others().keys() - self._answers.keys()
+        """Return the live nodes for which no request has succeeded or failed yet."""
+        return self._other_nodes().keys() - self._results.keys()
 
     def unheard(self) -> set[str]:
-        """Return the living nodes that have not answered yet."""
-        return self.unasked() | {name for name, last in self._answers.items() if last.faults is None and last.failures}
+        """Return the live nodes for which no request has succeeded yet."""
+        return self.unasked() | {name for name, last in self._results.items() if last.faults is None and last.failures}
 
     def is_old(self, node: str) -> bool:
-        """Whether a node's release can't tell its faults: up to 0.2.0."""
-        return self._answers.get(node) == NodeAnswer()
+        """Return whether a node runs release 0.2.0 or older, which can't report its faults."""
+        return self._results.get(node) == NodeAnswer()
 
-    def _others(self) -> dict[str, Member]:
-        return {node.name: node for node in self._nodes() if node.alive and node.name != self._name}
+    def _other_nodes(self) -> dict[str, Member]:
+        return {node.name: node for node in self._nodes() if node.alive and node.name != self._server_name}

@@ -1,4 +1,5 @@
-"""How the faults of many nodes become few alarms."""
+"""Merges the faults of nodes into few alarms. A fault is reported together with its cause (a full disk that makes
+starts fail), and many nodes with the same fault share one alarm."""
 
 from __future__ import annotations
 
@@ -45,11 +46,9 @@ OBSERVED: Final = (
 """The faults that the watchdog finds from outside a node."""
 
 CAUSE_KNOWN: Final = 30.0
-"""Seconds within which a server hears of a node's fault, unless there are hundreds of nodes."""
+"""A pressing fault waits this long for its cause to be reported. That suffices unless there are hundreds of nodes."""
 CLOCK_OFF: Final = 2.0
-"""By how many seconds the clock of a node may be off, as for the leader's log."""
-_NAMED: Final = 20
-"""How many nodes a shared alarm names."""
+_MAX_LISTED_NODES: Final = 20
 
 
 def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, Faults]:
@@ -62,38 +61,40 @@ def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, Faults]:
 
 
 def node_faults(
-    checks: HealthChecks, told: Mapping[str, Faults], raised: Collection[str], silenced: Collection[str]
+    checks: HealthChecks, reported: Mapping[str, Faults], raised: Collection[str], silenced: Collection[str]
 ) -> dict[str, Fault]:
-    """Return the faults that the nodes have `told`, by the name of the alarm. `raised` are the open alarms. Faults
-    without a check are left out.
+    """Return the faults by alarm name, given the faults that each node has `reported` and the open alarms (`raised`).
+    Faults without a known check are left out.
 
-    A fault that another alarm tells of is never due. So it keeps an alarm that it already has, and does not have to
-    last anew when the other one ends. `silenced` nodes share no alarm, because a silence covers only their own."""
+    A fault that another alarm covers gets an infinite delay instead of being dropped. So it keeps an alarm that it
+    already has, and its waiting time doesn't restart when the other alarm ends. `silenced` nodes don't join a shared
+    alarm, because a silence only covers a node's own alarms."""
     faults: dict[str, Fault] = {}
     kinds = {name: check for name, check in sorted(checks.items()) if isinstance(check, NodeCheck)}
-    for kind, words in kinds.items():
-        having = sorted(node for node in told if kind in told[node])
-        own = {node: _fault(kinds, node, kind, told[node]) for node in having}
-        counted = [node for node in having if told[node].keys().isdisjoint(words.causes) and node not in silenced]
+    for kind, check in kinds.items():
+        affected = sorted(node for node in reported if kind in reported[node])
+        by_node = {node: _build_fault(kinds, node, kind, reported[node]) for node in affected}
+        counted = [node for node in affected if reported[node].keys().isdisjoint(check.causes) and node not in silenced]
         sharing = [node for node in counted if f"{kind}/{node}" not in raised]
-        if sharing and (len(counted) > words.few or kind in raised):
-            example = f"On {sharing[0]}: {own[sharing[0]].details}"
-            details = f"This concerns {some(sharing, _NAMED)}. {example}"
-            patience = min(own[node].patience for node in sharing)
-            faults[kind] = Fault(f"{words.several}.", details, patience, live=True)
-            own |= {node: replace(own[node], patience=math.inf) for node in sharing}
-        faults |= {f"{kind}/{node}": fault for node, fault in own.items()}
+        if sharing and (len(counted) > check.few or kind in raised):
+            example = f"On {sharing[0]}: {by_node[sharing[0]].details}"
+            details = f"This concerns {some(sharing, _MAX_LISTED_NODES)}. {example}"
+            delay = min(by_node[node].patience for node in sharing)
+            faults[kind] = Fault(f"{check.several}.", details, delay, live=True)
+            by_node |= {node: replace(by_node[node], patience=math.inf) for node in sharing}
+        faults |= {f"{kind}/{node}": fault for node, fault in by_node.items()}
     return faults
 
 
-def _fault(kinds: Mapping[str, NodeCheck], node: str, kind: str, told: Faults) -> Fault:
-    words = kinds[kind]
-    effects = {other: effect for other, effect in kinds.items() if other in told and kind in effect.causes}
-    texts = [*told[kind], *(f"{effect.one.format(node=node)}: {told[other][0]}" for other, effect in effects.items())]
-    if not told.keys().isdisjoint(words.causes):
-        patience = math.inf
+def _build_fault(kinds: Mapping[str, NodeCheck], node: str, kind: str, reported: Faults) -> Fault:
+    check = kinds[kind]
+    effects = {other: effect for other, effect in kinds.items() if other in reported and kind in effect.causes}
+    texts = [*reported[kind]]
+    texts += [f"{effect.one.format(node=node)}: {reported[other][0]}" for other, effect in effects.items()]
+    if not reported.keys().isdisjoint(check.causes):
+        delay = math.inf
     elif any(effect.pressing for effect in effects.values()):
-        patience = 0.0
+        delay = 0.0
     else:
-        patience = CAUSE_KNOWN if words.pressing else cluster_faults.LASTING
-    return Fault(f"{words.one.format(node=node)}.", sentences([*texts, words.advice]).strip(), patience, live=True)
+        delay = CAUSE_KNOWN if check.pressing else cluster_faults.LASTING
+    return Fault(f"{check.one.format(node=node)}.", sentences([*texts, check.advice]).strip(), delay, live=True)

@@ -1,4 +1,7 @@
-"""Runs the health checks, notices when the cluster can't schedule, and sees to it that people are told."""
+"""Runs the cluster's health checks on every server, and raises alarms for the faults that last.
+
+It also detects a *standstill*, in which no leader can report anything, and overdue *fires* (scheduled runs that the
+leader has not handled)."""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault, Faults, HealthCheck, NodeCheck, RaisedBy
 from dkronpy.core.model.nodes.member import with_limits
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.notification import node_of_alarm
 from dkronpy.features.alerts.model.untagged import ALARM as UNTAGGED
@@ -27,35 +30,32 @@ from dkronpy.features.alerts.watchdog.overdue_fires import LATE, OverdueFires
 from dkronpy.features.alerts.watchdog.standstill import ALARM as STANDSTILL
 from dkronpy.features.alerts.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.features.feature import Host
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import needed
 
 INTERVAL: Final = 5.0
-"""Seconds between two checks for faults."""
 IDLE: Final = 60.0
-"""Seconds without a commit after which a leader with overdue fires can't be expected to report them."""
+"""A leader with overdue fires that has committed nothing for this long can't be expected to report them."""
 STARTS_WITHIN: Final = 30.0
-"""The cluster does not schedule if a fire is overdue by more than this (seconds)."""
+"""The heartbeat to the outside monitor stops while the leader is further behind than this."""
 CALLED: Final = 90.0
-"""Seconds for which a server counts as cut off after it has said so."""
+"""A server counts as cut off from the store for this long after it has said that it sees no leader."""
 
 
 class Watchdog:
-    """Runs beside everything else on a server. `inquiry` knows the faults of all nodes. `send` delivers a notification,
-    or returns why it can't."""
-
-    def __init__(self, host: Host, inquiry: Inquiry, alarms: Alarms, send: Send) -> None:
+    def __init__(self, host: Host, poller: Inquiry, alarms: Alarms, send: Send) -> None:
         self._host = host
-        self._inquiry = inquiry
+        self._poller = poller
         self._name = host.settings().node_name
         self._fires = OverdueFires(host.mirror, host.history, host.now)
-        self._keeper = AlarmKeeper(
+        self._reconciler = AlarmKeeper(
             self._name,
             alarms,
             host.mirror,
             host.checks,
-            in_charge=self._in_charge,
+            in_charge=self._is_responsible,
             leading=host.leading,
-            alive=lambda: self._alive(servers=False),
+            alive=lambda: self._live_nodes(servers=False),
             now=host.now,
         )
         self._standstill = StandstillReporter(
@@ -63,7 +63,7 @@ class Watchdog:
             host.settings().data_dir / "standstill",
             host.mirror,
             alarms,
-            servers=lambda: self._alive(servers=True),
+            servers=lambda: self._live_nodes(servers=True),
             leading=host.leading,
             send=send,
             broadcast=host.broadcast,
@@ -77,13 +77,13 @@ class Watchdog:
             alone_before=was_alone(host.settings().backend, host.settings().data_dir),
         )
         self.warnings: list[str] = []
-        """The titles of the other nodes' faults, also of those that are no alarms yet."""
-        self._hindered: set[str] = set()
-        """The nodes that had a reason to fail all starts at the last check."""
+        """The titles of the other nodes' faults, including faults that are not alarms yet."""
+        self._impaired_nodes: set[str] = set()
+        """The nodes that had a fault at the last check, such as a full disk, that makes all starts fail."""
         self._epoch = 0
         self._commit = 0
-        self._committed = 0.0
-        """When (monotonic) the leader's newest commit was seen."""
+        self._last_commit_seen = 0.0
+        """The monotonic time at which this server saw the leader's newest commit."""
 
     def hear(self, payload: bytes) -> None:
         """Handle a gossip event about a standstill."""
@@ -94,72 +94,63 @@ class Watchdog:
         await self._host.mirror.loaded.wait()
         self._growth.start()
         async with asyncio.TaskGroup() as group:
-            needed(group, self._check_fires(), "the check for overdue fires")
-            needed(group, self._inquiry.run(), "the questions to the nodes")
-            needed(group, self._keep_alarms(), "the alarms")
-            needed(group, self._report_standstills(), "the report of standstills")
+            needed(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
+            needed(group, self._poller.run(), "the questions to the nodes")
+            needed(group, run_periodically(self._reconcile_alarms, INTERVAL), "the alarms")
+            needed(group, run_periodically(self._report_standstills, INTERVAL), "the report of standstills")
             if url := self._host.settings().heartbeat_url:
                 needed(group, call_monitor(url, self.schedules), "the heartbeat")
 
     def schedules(self) -> bool:
-        """Whether this server leads, can commit, and decides fires in time. That of a standby does not."""
+        """Return whether this server leads, can commit, and starts runs on time. A standby cluster never does."""
         lead, mirror = self._host.metrics.lead, self._host.mirror
-        works = self._host.leading() and mirror.fault is None and self._keeper.unwritten is None
+        works = self._host.leading() and mirror.fault is None and self._reconciler.unwritten is None
         return works and not self._host.held() and lead is not None and lead.lag < STARTS_WITHIN
 
     # ---- checks
 
     async def _check_fires(self) -> None:
         host = self._host
-        while True:
-            cursor, epoch = host.mirror.cursor, host.mirror.epoch
-            if cursor is not None and cursor.value.commit != self._commit:
-                self._commit, self._committed = cursor.value.commit, time.monotonic()
-            number = 0 if epoch is None else epoch.value.epoch
-            undecided = host.leader() is None or host.mirror.fault is not None or host.held()
-            if number != self._epoch or host.leading() or undecided:
-                self._epoch = number
-                self._fires.restart()
-            else:
-                await self._fires.check()
-            await asyncio.sleep(1)
+        cursor, epoch = host.mirror.cursor, host.mirror.epoch
+        if cursor is not None and cursor.value.commit != self._commit:
+            self._commit, self._last_commit_seen = cursor.value.commit, time.monotonic()
+        number = 0 if epoch is None else epoch.value.epoch
+        cannot_schedule = host.leader() is None or host.mirror.fault is not None or host.held()
+        # A new epoch means a new leader, which is only judged by the fires that are due from now on.
+        if number != self._epoch or host.leading() or cannot_schedule:
+            self._epoch = number
+            self._fires.restart()
+        else:
+            await self._fires.check()
 
-    async def _keep_alarms(self) -> None:
-        while True:
-            of_nodes = self._of_nodes()
-            self.warnings = [
-                fault.title
-                for name, fault in of_nodes.items()
-                if fault.patience < math.inf and node_of_alarm(name) != self._name
-            ]
-            if self._host.mirror.healthy:
-                await self._growth.record(time.monotonic())
-                await self._keeper.check(of_nodes | self._faults(), time.monotonic(), self._unsure())
-            await asyncio.sleep(INTERVAL)
+    async def _reconcile_alarms(self) -> None:
+        faults = self._node_faults()
+        self.warnings = [
+            fault.title
+            for name, fault in faults.items()
+            if fault.patience < math.inf and node_of_alarm(name) != self._name
+        ]
+        if self._host.mirror.healthy:
+            await self._growth.record(time.monotonic())
+            await self._reconciler.check(faults | self._cluster_faults(), time.monotonic(), self._unconfirmed_alarms())
 
     async def _report_standstills(self) -> None:
-        while True:
-            await self._standstill.check(self._find_standstill(), time.monotonic())
-            await asyncio.sleep(INTERVAL)
+        await self._standstill.check(self._find_standstill(), time.monotonic())
 
-    def _faults(self) -> dict[str, Fault]:
+    def _cluster_faults(self) -> dict[str, Fault]:
         """Return the current faults of the cluster, by the name of their alarm."""
         checks = (check for check in self._host.checks.values() if isinstance(check, ClusterCheck))
         return {name: fault for check in checks for name, fault in check.probe().items()}
 
     def checks(self) -> list[HealthCheck]:
-        """Return the checks of what the watchdog itself observes."""
+        """Return the health checks for the faults that the watchdog detects itself."""
         return [
             *OBSERVED,
             ClusterCheck(
-                name=UNTAGGED,
-                probe=self._growth.faults,
-                repaired="It is settled where jobs without tags run",
+                name=UNTAGGED, probe=self._growth.faults, repaired="It is settled where jobs without tags run"
             ),
             ClusterCheck(
-                name="server",
-                probe=self._cut_off_servers,
-                repaired="The server {of} can reach the store again",
+                name="server", probe=self._cut_off_servers, repaired="The server {of} can reach the store again"
             ),
             ClusterCheck(
                 name="fires",
@@ -175,8 +166,10 @@ class Watchdog:
         return {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
 
     def _undecided_fires(self) -> dict[str, Fault]:
-        leader, overdue = self._host.leader(), self._overdue()
-        return {"fires": overdue_fires(leader, overdue)} if leader is not None and overdue and not self._idle() else {}
+        leader, overdue = self._host.leader(), self._overdue_fires()
+        if leader is None or not overdue or self._is_leader_idle():
+            return {}
+        return {"fires": overdue_fires(leader, overdue)}
 
     def _find_standstill(self) -> Standstill | None:
         """Return why nobody can commit a notification, or None if the leader can."""
@@ -184,79 +177,77 @@ class Watchdog:
         if leader is None or host.mirror.fault is not None:
             clock = [f"on {self._name}, {fault}" for fault in host.faults().get("clock", ())]
             return Standstill(no_leader(host.mirror.fault or "no server leads", *clock))
-        if host.leading() and self._keeper.unwritten is not None:
-            return Standstill(no_leader(f"the store can't be written: {self._keeper.unwritten}"))
-        if not (overdue := self._overdue()) or not self._idle():
+        if host.leading() and self._reconciler.unwritten is not None:
+            return Standstill(no_leader(f"the store can't be written: {self._reconciler.unwritten}"))
+        if not (overdue := self._overdue_fires()) or not self._is_leader_idle():
             return None
         if host.leading():
             return Standstill(no_leader(*host.faults()["leader"]), leader)
         return Standstill(overdue_fires(leader, overdue), leader)
 
-    def _overdue(self) -> Mapping[str, int]:
-        """Return jobs with a fire that should have been decided long ago, and its time (ns)."""
+    def _overdue_fires(self) -> Mapping[str, TimeNs]:
+        """Return, by job, the time of a fire that the leader should have handled long ago."""
         lead = self._host.metrics.lead
         if lead is None:
             return self._fires.overdue
         head = lead.board.timeline.head()
         return {head[1]: head[0]} if head is not None and lead.lag * SECOND > LATE else {}
 
-    def _idle(self) -> bool:
-        """Whether the leader has not committed anything for a while."""
-        return time.monotonic() - self._committed > IDLE
+    def _is_leader_idle(self) -> bool:
+        return time.monotonic() - self._last_commit_seen > IDLE
 
     # ---- the nodes
 
-    def _of_nodes(self) -> dict[str, Fault]:
+    def _node_faults(self) -> dict[str, Fault]:
         """Return the current faults of all nodes, by the name of their alarm."""
         mirror, now = self._host.mirror, self._host.now()
-        told = {node: faults for node, faults in self._inquiry.faults().items() if faults}
-        for node, faults in (*wrong_clocks(self._host.offsets()).items(), *self._failed_starts(told).items()):
-            told[node] = {**told.get(node, {}), **faults}
+        reported = {node: faults for node, faults in self._poller.faults().items() if faults}
+        for node, faults in (*wrong_clocks(self._host.offsets()).items(), *self._failed_starts(reported).items()):
+            reported[node] = {**reported.get(node, {}), **faults}
         silences = [one.value for one in mirror.table(SILENCES).values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
-        silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
-        return node_faults(self._host.checks, told, open_alarms(mirror), silenced)
+        silenced = {node for node in reported if any(silence.covers("", (node,), "") for silence in general)}
+        return node_faults(self._host.checks, reported, open_alarms(mirror), silenced)
 
-    def _failed_starts(self, told: Mapping[str, Faults]) -> dict[str, Faults]:
-        """Return the faults of the nodes in service that fail all starts. Failures whose cause is over don't count."""
+    def _failed_starts(self, reported: Mapping[str, Faults]) -> dict[str, Faults]:
+        """Return a fault for each undrained node that fails all starts. Forget failures whose cause was repaired."""
         host, now = self._host, self._host.now()
-        lead, in_service = host.metrics.lead, self._alive(servers=False) - host.mirror.drains.keys()
-        hindered = {node for node, faults in told.items() if not faults.keys().isdisjoint(STARTS.causes)}
+        lead, in_service = host.metrics.lead, self._live_nodes(servers=False) - host.mirror.drains.keys()
+        impaired = {node for node, faults in reported.items() if not faults.keys().isdisjoint(STARTS.causes)}
         if lead is not None:
-            for node in self._hindered - hindered:
+            for node in self._impaired_nodes - impaired:
                 lead.board.start_failures.forgive(node)
-        self._hindered = hindered
+        self._impaired_nodes = impaired
         failing = lead.board.start_failures.failing(now) if lead is not None else dict[str, str]()
         return {node: {"starts": [reason]} for node, reason in failing.items() if node in in_service}
 
-    def _unsure(self) -> set[str]:
-        """Return the alarms about nodes that have not answered yet, and those that old servers keep themselves."""
-        inquiry = self._inquiry
-        unasked, unheard = inquiry.unasked(), inquiry.unheard()
+    def _unconfirmed_alarms(self) -> set[str]:
+        """Return the alarms that this server must not end: their node has not responded yet, or is a server of an old
+        release that ends its own alarms."""
+        poller = self._poller
+        unpolled, without_response = poller.unasked(), poller.unheard()
         unsure: set[str] = set()
         for name, alarm in open_alarms(self._host.mirror).items():
             kind, _, node = name.partition("/")
-            waits = node in unheard if node else bool(unasked)
-            if isinstance(self._host.checks.get(kind), NodeCheck) and (
-                waits or (node == alarm.by and inquiry.is_old(node))
-            ):
+            is_awaited = node in without_response if node else bool(unpolled)
+            ends_itself = node == alarm.by and poller.is_old(node)
+            if isinstance(self._host.checks.get(kind), NodeCheck) and (is_awaited or ends_itself):
                 unsure.add(name)
         return unsure
 
-    def _in_charge(self, kind: str) -> bool | None:
+    def _is_responsible(self, kind: str) -> bool | None:
         """Return whether this server raises and ends this kind of alarm; None if any server may."""
         host = self._host
         check = host.checks.get(kind)
         if check is None or check.raised_by is RaisedBy.ANY_SERVER:
             return None
-        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._inquiry.is_old(host.leader() or ""):
-            return self._name == min(name for name in self._alive(servers=True) if not self._inquiry.is_old(name))
+        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._poller.is_old(host.leader() or ""):
+            # A leader of an old release doesn't poll the nodes, so the first up-to-date server stands in.
+            return self._name == min(name for name in self._live_nodes(servers=True) if not self._poller.is_old(name))
         return host.leading()
 
-    # ---- others
-
-    def _alive(self, *, servers: bool) -> set[str]:
-        """Return the living nodes, or only the living servers."""
+    def _live_nodes(self, *, servers: bool) -> set[str]:
+        """Return the names of the live nodes, or with `servers` only of the live servers."""
         nodes = self._host.nodes()
         names = {node.name for node in nodes if node.alive and (not servers or node.is_server)}
         return names | {self._name}

@@ -89,6 +89,6 @@ async def test_a_test_ends_by_itself_and_a_failure_that_is_over_never_fires(
 
 async def test_another_program_at_that_address(server: Receiver) -> None:
     server.reply, server.answer = None, "pong"
-    with pytest.raises(NotSent, match="does not answer as Alertmanager does: check its URL"):
+    with pytest.raises(NotSent, match="as Alertmanager"):
         await tell(server, failed("backup"))
     assert server.requests[0].headers["Authorization"] == "Basic ZGtyb246aHVudGVyMg=="

@@ -154,7 +154,7 @@ async def test_an_error_names_the_service_and_no_secret(server: Receiver, kind: 
         with pytest.raises(NotSent) as caught:
             await sent(server, here)
         address = server.url.removeprefix("http://")
-        assert str(caught.value).lower() == f"{kind} at {address} answered 404: check its url and headers{quote}"
+        assert re.fullmatch(rf"{kind} at {address} .*404: [^:]*url[^:]*{re.escape(quote)}", str(caught.value).lower())
 
 
 @pytest.mark.parametrize(

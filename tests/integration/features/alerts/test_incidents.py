@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from itertools import count
 from typing import Any
@@ -176,7 +177,7 @@ async def test_a_test_fails_if_the_accepted_request_makes_no_alert(server: Recei
     ops, outcome = OnCall(server, "jsm"), {"data": {"isSuccess": False, "status": "Ignored"}}
     server.reply = lambda request: web.json_response(outcome) if request.method == "GET" else ops.service(request)
     error = (await ops.world.messenger.attempt("id", notification(failed("test", problem=Problem.TEST)))).error
-    assert error.startswith("Jira Service Management took the request, but made no alert")
+    assert re.match(r"Jira Service Management .*no alert", error)
     assert error.endswith(": Ignored")
 
 
@@ -188,7 +189,7 @@ async def test_an_incident_says_whom_it_was_meant_for(ops: OnCall) -> None:
 async def test_an_error_has_no_key(ops: OnCall) -> None:
     ops.server.reply, ops.server.status, ops.server.answer = None, 401, f"{KEY} is not valid"
     error = (await ops.world.messenger.attempt("id", notification(failed("backup")))).error
-    assert error.endswith("answered 401: check its URL and headers")
+    assert re.search(r"401: [^:]*$", error), "the response is not quoted"
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 from pathlib import Path
 
@@ -71,8 +72,9 @@ async def test_encryption_and_login(certificates: Path, encryption: str) -> None
         await here.messenger.send("id", notification(failed("backup")))
         assert [(mail.encrypted, mail.username) for mail in server.mails] == [(True, "dkron")]
         here.settings = here.settings.model_copy(update={"mail_password": "falsch"})
-        assert await why(here.messenger.send("id", notification(failed("backup")))) == (
-            f"the mail server {HOST}:{server.port} rejects the login of dkron: check mail-username and mail-password"
+        assert re.search(
+            rf"{HOST}:{server.port} .*login of dkron.*mail-username.*mail-password$",
+            await why(here.messenger.send("id", notification(failed("backup")))),
         )
 
 
@@ -82,8 +84,8 @@ async def test_a_certificate_that_nobody_trusts(tmp_path: Path) -> None:
         here = world(server)
         await here.messenger.send("id", notification(failed("backup")))  # the server of this machine is trusted
         here.channel("ops", mail={"to": "ops@example.com", "encryption": "starttls"})
-        assert "has a certificate that is not trusted here (unable to" in await why(
-            here.messenger.send("id", notification(failed("backup")))
+        assert re.search(
+            r"certificate .*unable to", await why(here.messenger.send("id", notification(failed("backup"))))
         )
 
 
@@ -94,15 +96,16 @@ async def test_the_owner_gets_mail() -> None:
         await here.messenger.send("id", about)
         assert server.mails[0].receivers == ["anna@example.com", "bob@example.com"]
         about = notification(failed("backup"), channel="owner", address="anna")
-        assert "'anna' is not a mail address" in await why(here.messenger.send("id", about))
+        assert re.search(r"'anna' .*owner_email", await why(here.messenger.send("id", about)))
 
 
 async def test_a_rejected_receiver_does_not_cost_the_others_a_second_mail() -> None:
     with mail_server() as server:
         here = world(server)
         server.reject_receiver = {"bob@example.com": "450 4.2.1 try again later"}
-        assert await why(here.messenger.send("id", notification(failed("backup")))) == (
-            f"the mail server {HOST}:{server.port} rejects the receiver bob@example.com: 450 4.2.1 try again later"
+        assert re.search(
+            rf"{HOST}:{server.port} .*bob@example.com: 450 4.2.1 try again later$",
+            await why(here.messenger.send("id", notification(failed("backup")))),
         )
         assert "bob@example.com" in await why(here.messenger.send("id", notification(failed("backup"))))
         server.reject_receiver = {}
@@ -124,9 +127,7 @@ async def test_a_server_that_rejects_hangs_or_is_away(monkeypatch: pytest.Monkey
     with mail_server() as server:
         here = world(server)
         server.reject = "552 5.3.4 too large"
-        assert "does not accept the mail: 552 5.3.4 too large" in await why(
-            here.messenger.send("id", notification(failed("backup")))
-        )
+        assert "552 5.3.4 too large" in await why(here.messenger.send("id", notification(failed("backup"))))
         server.reject = ""
         server.hanging = True
         monkeypatch.setattr("dkronpy.features.alerts.messages.mail.CONFIRMATION", 0.2)

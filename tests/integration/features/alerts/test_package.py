@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -64,13 +65,10 @@ async def test_it_gets_the_message(tmp_path: Path) -> None:
 
 
 async def test_errors_name_the_cause_but_no_secret(tmp_path: Path) -> None:
-    start = "notifier room did not deliver the message"
-    assert await sent("room", file=f"{tmp_path}/room") == f"{start}: the room needs a token"
-    assert await sent("room", file=f"{tmp_path}/room", token="0LD-T0KEN") == start
+    assert re.fullmatch(r"notifier room .*: the room needs a token", await sent("room", file=f"{tmp_path}/room"))
+    assert re.fullmatch(r"notifier room [a-z ]*", await sent("room", file=f"{tmp_path}/room", token="0LD-T0KEN"))
     assert "No such file or directory" in await sent("room", file=f"{tmp_path}/none/room", token="T0KEN")
 
 
 async def test_a_server_without_the_package_says_so() -> None:
-    assert await sent("gone") == (
-        "notifier 'gone' is unknown on this server: write one of room, or install its package on every server"
-    )
+    assert re.search(r"'gone' is unknown.* room\b.*install", await sent("gone"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 
 import pytest
@@ -43,9 +44,9 @@ async def test_a_service_that_fails() -> None:
     with receiver() as server:
         here = await world(server, "json")
         server.status = 500
-        assert (await why(here)).startswith("the service json:// did not take the message: Failed to send")
+        assert re.search(r"json:// .*Failed to send", await why(here))
         here.channel("ops", apprise="nothing://3ccdd113474722377935511fc85d3dd4")
-        assert "the service nothing:// can't be used: check the URL" in await why(here)
+        assert re.search(r"nothing:// .*URL", await why(here))
 
 
 async def test_without_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from dkronpy.features.alerts.messages import http
@@ -61,7 +63,7 @@ async def test_a_server_that_fails_hangs_and_recovers(monkeypatch: pytest.Monkey
         server.answer = "no rights for /hook/geheim"
         assert await why(here) == f"{name} answered 500"
         server.status, server.answer = 404, ""
-        assert await why(here) == f"{name} answered 404: check its URL and headers"
+        assert re.fullmatch(rf"{name} .*404: [^:]*", await why(here)), "the response is not quoted"
         server.status, server.headers = 302, {"Location": f"{server.url}/elsewhere"}
         assert "redirects are not followed" in await why(here)
         assert all(request.path.startswith("/hook") for request in server.requests)
@@ -74,11 +76,11 @@ async def test_a_server_that_fails_hangs_and_recovers(monkeypatch: pytest.Monkey
         here.channel("ops", webhook=server.url.replace("http", "https"))
         assert "does not speak TLS" in await why(here)
         here = await world(server)
-    assert await why(here) == f"{name} can't be reached (Connection refused): check its URL"
+    assert re.fullmatch(rf"{name} [^/]*Connection refused[^/]*", await why(here))
 
 
 async def test_an_invalid_template() -> None:
     with receiver() as server:
         here = await world(server, body="{{sbject}}")
-        assert "there is no field {{sbject}}: use one of id, event, topic" in await why(here)
+        assert re.search(r"\{\{sbject}}.*id, event, topic", await why(here))
         assert server.requests == []

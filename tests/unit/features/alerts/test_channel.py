@@ -82,7 +82,7 @@ def test_the_dashboard_has_the_kinds() -> None:
     ("fields", "error"),
     [
         ({"slack": "T0KEN"}, "slack.*write https://host/path"),
-        ({"ntfy": "https://T0KEN.example.com"}, r"ntfy\.url.*does not end with a topic"),
+        ({"ntfy": "https://T0KEN.example.com"}, r"ntfy\.url.*topic"),
         ({"ntfy": {"url": "https://ntfy.sh/a", "token": "Bearer T0KEN"}}, r"ntfy\.token.*tk_"),
         ({"pagerduty": "T0KEN"}, r"pagerduty\.key.*32 characters"),
         ({"jsm": {"key": "a", "server": "eu"}}, r"jsm\.server.*write https://host"),

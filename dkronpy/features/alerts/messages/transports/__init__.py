@@ -1,5 +1,5 @@
-"""Delivers messages. Each kind in `features/alerts/model/channel_kinds.py` has a module here, whose `COURIER` is its
-courier."""
+"""Defines the interface of transports, which deliver messages. Each kind of channel in
+`features/alerts/model/channel_kinds.py` has a module of its name here, which exports its class as `TRANSPORT`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from dkronpy.features.alerts.model.notification import Subject
 
 
 class Severity(IntEnum):
-    """How much attention something needs. Each service has its own words for it."""
+    """How much attention a message needs. Each transport maps this to the priorities of its service."""
 
     LOW = 1
     NORMAL = 2
@@ -35,7 +35,7 @@ def severity_of(subject: Subject) -> Severity:
 
 
 class Letter(NamedTuple):
-    """What is delivered. The id is the same in each attempt, so that receivers can recognise a repetition."""
+    """A message with its source data. The id is the same in each attempt, so that receivers can drop duplicates."""
 
     id: str
     facts: Facts
@@ -46,31 +46,31 @@ class Letter(NamedTuple):
         return max(severity_of(job.subject) for job in self.facts.jobs)
 
     def as_json(self) -> dict[str, Any]:
-        """Return everything that it says, for programs."""
+        """Return the JSON payload that web hooks and notifier plug-ins get."""
         return payload(self.id, self.facts, self.message)
 
 
 class Courier(ABC):
-    """Delivers to the channels of one kind. One object makes all attempts of a server."""
+    """Delivers to all channels of one kind. A server has one instance, which can keep state between attempts."""
 
     longest: ClassVar[float | None] = 60.0
-    """Seconds that an attempt may take; None if it limits each of its steps."""
+    """The time limit of one attempt. None means that the transport limits each of its steps itself."""
 
     @abstractmethod
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        """Deliver a letter to a channel, which has its secrets. Raises NotSent."""
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+        """Deliver a message. `channel` includes its decrypted secrets. Raises DeliveryError."""
 
     @staticmethod
     def fault(channel: Channel, settings: Settings) -> str:
-        """Return why this server can't deliver to a channel, which lacks its secrets, and the fix; "" if nothing speaks
-        against it. Sends nothing."""
+        """Return why this server can't deliver to a channel and how to fix that, or "". Nothing is sent, and `channel`
+        comes without its secrets."""
         return ""
 
     @staticmethod  # noqa: B027 -- most kinds have nothing to check
     def check(channel: Channel, sample: Letter) -> None:
-        """Raise SpecError if a channel that is about to be stored could never take such a letter. Sends nothing."""
+        """Raise SpecError if a channel that is about to be stored could never deliver `sample`. Nothing is sent."""
 
 
 @cache
 def courier_of(kind: str) -> type[Courier]:
-    return import_module(f"{__name__}.{kind}").COURIER
+    return import_module(f"{__name__}.{kind}").TRANSPORT

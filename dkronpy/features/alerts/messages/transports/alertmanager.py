@@ -1,7 +1,7 @@
-"""Keeps alerts in Prometheus's Alertmanager, through its API v2.
+"""Opens and resolves alerts in Prometheus's Alertmanager, through its API v2.
 
-Its labels identify an alert, and some of ours change, such as `severity`. So each event first asks for the alerts with
-its key, and ends those that no longer hold."""
+Alertmanager identifies an alert by its labels, but some of our labels change, such as `severity`. So each operation
+first fetches the alerts with the incident's `dkron_key`, and ends any whose labels are out of date."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ from msgspec.structs import replace
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.outage import Problem
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from dkronpy.core.values.units import DAY, MINUTE
+from dkronpy.core.values.units import DAY, MINUTE, DurationNs
 from dkronpy.features.alerts.messages.http import decoded, get, post
 from dkronpy.features.alerts.messages.transports import Letter, Severity
 from dkronpy.features.alerts.messages.transports.incidents import Desk, Incident, IncidentCourier
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import one_line
 
-_SEVERITIES: Final = {Severity.HIGH: "critical", Severity.NORMAL: "warning", Severity.LOW: "info"}
-_FOREVER: Final = 3650 * DAY
-"""Without an end, Alertmanager resolves an alert that is not repeated within minutes."""
-_TEST: Final = 2 * MINUTE
-"""How long a test alert fires: longer than Alertmanager waits for others by default."""
-_SKEW: Final = MINUTE
-"""Alertmanager ignores an earlier end that is still ahead by its own clock, so ends are at least this long ago."""
+_SEVERITY_LABELS: Final = {Severity.HIGH: "critical", Severity.NORMAL: "warning", Severity.LOW: "info"}
+_OPEN_ALERT_LIFETIME_NS: Final = 3650 * DAY
+"""Without an end time, Alertmanager would resolve an alert that is not repeated within minutes."""
+_TEST_ALERT_LIFETIME_NS: Final = 2 * MINUTE
+"""A test alert must fire for longer than Alertmanager's default wait for grouping alerts."""
+_MAX_CLOCK_SKEW_NS: Final = MINUTE
+"""Alertmanager ignores an earlier end time that its own clock has not reached, so ends are backdated by this much."""
 
 
 class _Alert(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
@@ -46,51 +46,52 @@ class AlertmanagerDesk(Desk):
     url: str = field(repr=False)
 
     async def trigger(self, incident: Incident) -> None:
-        firing = await self._firing(incident)
+        firing = await self._get_firing(incident)
         renewed = max((alert.labels.get("renewed", "") for alert in firing), default="")
-        await self._replace(firing, _alert(incident, _FOREVER, renewed), incident)
+        await self._replace(firing, _build_alert(incident, _OPEN_ALERT_LIFETIME_NS, renewed), incident)
 
     async def renew(self, incident: Incident) -> None:
-        """Only an alert with new labels is news."""
+        # Alertmanager only notifies again if the labels differ, so the `renewed` label gets a new value.
         renewed = rfc3339(incident.facts.notification.made)
-        await self._replace(await self._firing(incident), _alert(incident, _FOREVER, renewed), incident)
+        firing = await self._get_firing(incident)
+        await self._replace(firing, _build_alert(incident, _OPEN_ALERT_LIFETIME_NS, renewed), incident)
 
     async def acknowledge(self, incident: Incident) -> None:
-        """Alertmanager has no acknowledgements, so the alert only says who has taken it."""
-        taken = {"taken_by": one_line(incident.subject.by)}
-        await self._post(replace(one, annotations=one.annotations | taken) for one in await self._firing(incident))
+        # Alertmanager has no acknowledgements, so an annotation only shows the user's name.
+        note = {"taken_by": one_line(incident.subject.by)}
+        await self._post(replace(one, annotations=one.annotations | note) for one in await self._get_firing(incident))
 
     async def resolve(self, incident: Incident) -> None:
-        await self._post(_ended(alert, incident) for alert in await self._firing(incident))
+        await self._post(_end_alert(alert, incident) for alert in await self._get_firing(incident))
 
     async def test(self, incident: Incident) -> None:
-        await self._replace(await self._firing(incident), _alert(incident, _TEST), incident)
+        await self._replace(await self._get_firing(incident), _build_alert(incident, _TEST_ALERT_LIFETIME_NS), incident)
 
     async def _replace(self, firing: list[_Alert], alert: _Alert, incident: Incident) -> None:
-        await self._post([alert, *(_ended(old, incident) for old in firing if old.labels != alert.labels)])
+        await self._post([alert, *(_end_alert(old, incident) for old in firing if old.labels != alert.labels)])
 
-    async def _firing(self, incident: Incident) -> list[_Alert]:
+    async def _get_firing(self, incident: Incident) -> list[_Alert]:
         matcher = f"dkron_key={json.dumps(incident.key, ensure_ascii=False)}"
-        answer = await get(self._alerts(f"filter={quote(matcher, safe='')}"), "Alertmanager")
+        answer = await get(self._alerts_url(f"filter={quote(matcher, safe='')}"), "Alertmanager")
         return decoded(answer, list[_Alert], "Alertmanager")
 
     async def _post(self, alerts: Iterable[_Alert]) -> None:
         if body := [*alerts]:
-            await post(self._alerts(), body, "Alertmanager")
+            await post(self._alerts_url(), body, "Alertmanager")
 
-    def _alerts(self, query: str = "") -> str:
+    def _alerts_url(self, query: str = "") -> str:
         parts = urlsplit(self.url)
         path = parts.path.rstrip("/").removesuffix("/api/v2/alerts") + "/api/v2/alerts"
         return parts._replace(path=path, query="&".join(filter(None, (parts.query, query)))).geturl()
 
 
-def _alert(incident: Incident, lifetime: int, renewed: str = "") -> _Alert:
+def _build_alert(incident: Incident, lifetime: DurationNs, renewed: str = "") -> _Alert:
     subject, now = incident.subject, incident.facts.now
     of_job = subject.outage.of_job
     labels = {
         "alertname": {Problem.TEST: "DkronTest", Problem.FAULT: "DkronFault"}.get(subject.outage.problem, "DkronJob"),
         "dkron_key": incident.key,
-        "severity": _SEVERITIES[incident.severity],
+        "severity": _SEVERITY_LABELS[incident.severity],
         "job_name": subject.name if of_job else "",
         "owner": one_line(subject.owner),
         "renewed": renewed,
@@ -98,20 +99,20 @@ def _alert(incident: Incident, lifetime: int, renewed: str = "") -> _Alert:
     return _Alert(
         {name: value for name, value in labels.items() if value},
         {"summary": incident.title, "description": incident.text},
-        rfc3339(min(subject.outage.since, now - _SKEW)),
+        rfc3339(min(subject.outage.since, now - _MAX_CLOCK_SKEW_NS)),
         rfc3339(now + lifetime),
         next((link.url for link in incident.links), ""),
     )
 
 
-def _ended(alert: _Alert, incident: Incident) -> _Alert:
-    end = min(incident.subject.ended or incident.facts.now, incident.facts.now - _SKEW)
+def _end_alert(alert: _Alert, incident: Incident) -> _Alert:
+    end = min(incident.subject.ended or incident.facts.now, incident.facts.now - _MAX_CLOCK_SKEW_NS)
     return replace(alert, starts_at=rfc3339(min(parse_rfc3339(alert.starts_at), end)), ends_at=rfc3339(end))
 
 
 class AlertmanagerCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        await self.report(AlertmanagerDesk(channel.alertmanager), letter)
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+        await self.report(AlertmanagerDesk(channel.alertmanager), outgoing)
 
 
-COURIER: Final = AlertmanagerCourier
+TRANSPORT: Final = AlertmanagerCourier

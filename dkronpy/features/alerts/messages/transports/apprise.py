@@ -1,13 +1,14 @@
-"""Sends messages to the services that Apprise speaks.
+"""Delivers messages through Apprise, an optional library that supports many notification services.
 
-Apprise can't acknowledge an incident, nor close one that another process has opened. So for paging services it only
-reads the URL."""
+Apprise can't acknowledge an incident, or close an incident that another process has opened. So for paging services,
+Apprise only parses the URL, and our own clients make the requests."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Callable
+from functools import partial
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -25,30 +26,29 @@ from dkronpy.util.threads import Threads
 
 _Result = TypeVar("_Result")
 
-_LOG: Final = logging.getLogger("apprise")
-_LOG.addHandler(logging.NullHandler())
+_APPRISE_LOG: Final = logging.getLogger("apprise")
+_APPRISE_LOG.addHandler(logging.NullHandler())
 TIMEOUT: Final = 35.0
-"""Seconds until a service must have taken a message."""
 _THREADS: Final = Threads("Apprise", 200)
 
 
 class AppriseCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        """The channel's URL may be a list of several."""
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+        # The channel's URL may list several services. A failure of one must not keep the message from the others.
         url, errors = channel.apprise, list[NotSent]()
-        for place, service in enumerate(await _in_thread(url, lambda: _services(url))):
+        for index, service in enumerate(await _in_thread(url, lambda: _parse_services(url))):
             try:
-                await self._deliver(url, service, letter._replace(id=f"{letter.id}-{place}"))
+                await self._deliver(url, service, outgoing._replace(id=f"{outgoing.id}-{index}"))
             except NotSent as error:
                 errors.append(error)
         if errors:
             raise errors[0]
 
-    async def _deliver(self, url: str, service: Any, letter: Letter) -> None:
-        if desk := _DESKS.get(type(service).__name__):
-            await self.report(desk(service), letter)
+    async def _deliver(self, url: str, service: Any, outgoing: Letter) -> None:
+        if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
+            await self.report(build_api(service), outgoing)
         else:
-            await _in_thread(url, lambda: _send(url, service, letter.message))
+            await _in_thread(url, lambda: _send(url, service, outgoing.message))
 
     @staticmethod
     def fault(channel: Channel, settings: Settings) -> str:
@@ -57,32 +57,32 @@ class AppriseCourier(IncidentCourier):
         return ""
 
 
-COURIER: Final = AppriseCourier
+TRANSPORT: Final = AppriseCourier
 
 # ---- Calls Apprise, which blocks.
 
 
 async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
-    """Return the result of the work. Raises NotSent if it takes too long."""
+    """Run a blocking call in a thread, and return its result. Raises DeliveryError if it takes too long."""
     try:
         async with asyncio.timeout(TIMEOUT):
             return await _THREADS.run(work)
     except TimeoutError:
-        raise NotSent(f"{_service(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
+        raise NotSent(f"{_service_label(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
 
 
-def _service(url: str) -> str:
+def _service_label(url: str) -> str:
     """Return how errors name the service. The rest of the URL is secret."""
     return f"the service {url.partition('://')[0]}://"
 
 
-def _services(url: str) -> list[Any]:
+def _parse_services(url: str) -> list[Any]:
     try:
         import apprise
     except ImportError:
         raise NotSent("this server can't use Apprise: install it with pip install 'dkronpy[apprise]'") from None
 
-    _LOG.propagate = False  # its warnings become part of the error, and its debug messages contain the URL
+    _APPRISE_LOG.propagate = False  # its warnings become part of the error, and its debug messages contain the URL
     asset = apprise.AppriseAsset(
         app_id="dkron",
         app_desc="dkron",
@@ -97,7 +97,7 @@ def _services(url: str) -> list[Any]:
     )
     services = apprise.Apprise(asset=asset)
     if not services.add(url):
-        raise NotSent(f"{_service(url)} can't be used: check the URL with https://appriseit.com/services")
+        raise NotSent(f"{_service_label(url)} can't be used: check the URL with https://appriseit.com/services")
     return [*services]
 
 
@@ -105,7 +105,7 @@ def _send(url: str, service: Any, message: Message) -> None:
     """Send the message as plain text."""
     import apprise
 
-    text = fitted(message, lambda version: _text(service, version), lambda text: _fits(service, text))
+    text = fitted(message, lambda version: _render_text(service, version), lambda text: _fits(service, text))
     good = message.tone is Tone.GOOD
     result = apprise.Apprise(service, asset=service.asset).notify(
         title=text.title,
@@ -115,26 +115,26 @@ def _send(url: str, service: Any, message: Message) -> None:
     )
     if not result:
         why = "; ".join(entry.message for entry in result.logs())
-        raise NotSent(f"{_service(url)} did not take the message{quoted(why, [url.partition('://')[2]])}")
+        raise NotSent(f"{_service_label(url)} did not take the message{quoted(why, [url.partition('://')[2]])}")
 
 
 # ---- Keeps to the lengths that Apprise knows for each service.
 
 
-class _Text(NamedTuple):
+class _AppriseText(NamedTuple):
     title: str
     body: str
 
 
-def _text(service: Any, message: Message) -> _Text:
+def _render_text(service: Any, message: Message) -> _AppriseText:
     title, body = harmless(message.title), harmless(body_text(message).strip())
     if not body:
-        return _Text("", clipped(title, service.body_maxlen))
-    return _Text(clipped(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)
+        return _AppriseText("", clipped(title, service.body_maxlen))
+    return _AppriseText(clipped(title, service.title_maxlen) if service.title_maxlen > 0 else title, body)
 
 
-def _fits(service: Any, text: _Text) -> bool:
-    """Count bytes, and the title too: Apprise doesn't know how each service counts."""
+def _fits(service: Any, text: _AppriseText) -> bool:
+    """Return whether the service accepts the text. Its way of counting is unknown, so count bytes, with the title."""
     if service.overflow_mode == "split":  # the URL asks for several messages
         return True
     limit = ntfy.BYTES if type(service).__name__ == "NotifyNtfy" else service.body_maxlen
@@ -142,24 +142,24 @@ def _fits(service: Any, text: _Text) -> bool:
     return len(whole.encode()) <= limit and not 0 < service.body_max_line_count <= whole.count("\n")
 
 
-# ---- Paging services, with the options of their URLs. A key in the URL is ignored: all jobs would share it.
+# ---- Clients of paging services. An incident key in the URL is ignored, because all jobs would share one incident.
 
 
-def _pagerduty(service: Any) -> Desk:
-    given = {
+def _build_pagerduty_api(service: Any) -> Desk:
+    options = {
         "source": service.source != "Apprise" and service.source,
         "component": service.component != "Notification" and service.component,
         "group": service.group,
         "class": service.class_id,
         "severity": service.severity,
     }
-    fixed = {name: value for name, value in given.items() if value}
+    fixed = {name: value for name, value in options.items() if value}
     links = (Link("Link", service.click),) if service.click else ()
     return PagerDutyDesk(service.integration_key, service.region_name, fixed, service.details, links)
 
 
-def _opsgenie(service: Any, desk: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
-    given = {
+def _build_opsgenie_api(service: Any, api_class: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
+    options = {
         "responders": service.targets,
         "tags": service.parse_url(service.url()).get("tags"),
         "priority": service.priority != 3 and f"P{service.priority}",
@@ -167,11 +167,11 @@ def _opsgenie(service: Any, desk: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
         "details": service.details,
         "user": service.user,
     }
-    return desk(service.apikey, service.region_name, {name: value for name, value in given.items() if value})
+    return api_class(service.apikey, service.region_name, {name: value for name, value in options.items() if value})
 
 
-def _jsm(service: Any) -> Desk:
-    return _opsgenie(service, JsmDesk)
-
-
-_DESKS: Final = {"NotifyPagerDuty": _pagerduty, "NotifyOpsgenie": _opsgenie, "NotifyJira": _jsm}
+_INCIDENT_API_BUILDERS: Final = {
+    "NotifyPagerDuty": _build_pagerduty_api,
+    "NotifyOpsgenie": _build_opsgenie_api,
+    "NotifyJira": partial(_build_opsgenie_api, api_class=JsmDesk),
+}

@@ -16,34 +16,40 @@ from dkronpy.features.alerts.messages.transports import Courier, Letter
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import one_line
 
-_EMBEDS, _FIELDS, _BUTTONS = 10, 25, 5
-_DESCRIPTION, _VALUE, _TOTAL, _URL = 4096, 1024, 6000, 512
-"""The most characters of an embed's text, a field's value, all embeds together, and a button's URL."""
-_QUERY: Final = {"wait": "true", "with_components": "true"}
-"""Without these, Discord does not say if it drops the message, and ignores the buttons."""
+# Discord sets these limits.
+_MAX_EMBEDS: Final = 10
+_MAX_FIELDS_PER_EMBED: Final = 25
+_MAX_BUTTONS: Final = 5
+_MAX_DESCRIPTION_CHARS: Final = 4096
+_MAX_FIELD_CHARS: Final = 1024
+_MAX_TOTAL_CHARS: Final = 6000
+_MAX_BUTTON_URL_CHARS: Final = 512
+_QUERY_PARAMETERS: Final = {"wait": "true", "with_components": "true"}
+"""Without these parameters, Discord does not report that it drops a message, and ignores the buttons."""
 _MARKDOWN: Final = Markdown()
 
 
 class DiscordCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         parts = urlsplit(channel.discord)
-        url = parts._replace(query=urlencode(dict(parse_qsl(parts.query)) | _QUERY)).geturl()
+        url = parts._replace(query=urlencode(dict(parse_qsl(parts.query)) | _QUERY_PARAMETERS)).geturl()
         try:
-            await post(url, fitted(letter.message, _body, _fits), "Discord")
+            await post(url, fitted(outgoing.message, _build_body, _fits), "Discord")
         except Refused as error:
-            if "unknown webhook" in str(error).lower():  # Discord restricts those who keep calling a deleted one
+            if "unknown webhook" in str(error).lower():  # Discord restricts clients that call deleted hooks
                 error.retry_after = math.inf
             raise
 
 
-COURIER: Final = DiscordCourier
+TRANSPORT: Final = DiscordCourier
 
 
-def _body(message: Message) -> Json:
-    links = [*filter(_suits_a_button, main_links(message))][:_BUTTONS]
+def _build_body(message: Message) -> Json:
+    links = [*filter(_can_be_button, main_links(message))][:_MAX_BUTTONS]
+    # In Discord's API, type 2 with style 5 is a link button, and type 1 is a row of buttons.
     buttons = [{"type": 2, "style": 5, "label": link.text, "url": link.url} for link in links]
     sections = (*without_links(message, links).sections, Section(text=" ".join(message.notes)))
-    embeds = [embed for embed in map(_embed, sections) if embed["description"] or embed["fields"]]
+    embeds = [embed for embed in map(_build_embed, sections) if embed["description"] or embed["fields"]]
     return {
         "content": f"**{_MARKDOWN.line(message.title)}**",
         "embeds": [{**embed, "color": int(message.colour[1:], 16)} for embed in embeds],
@@ -52,12 +58,13 @@ def _body(message: Message) -> Json:
     }
 
 
-def _suits_a_button(link: Link) -> bool:
-    """Discord refuses the whole message if a button's host has no domain."""
-    return len(link.url) <= _URL and re.search(r"\.[a-z]{2,}$", urlsplit(link.url).hostname or "") is not None
+def _can_be_button(link: Link) -> bool:
+    # Discord refuses the whole message if a button's host has no domain.
+    has_domain = re.search(r"\.[a-z]{2,}$", urlsplit(link.url).hostname or "") is not None
+    return has_domain and len(link.url) <= _MAX_BUTTON_URL_CHARS
 
 
-def _embed(section: Section) -> Json:
+def _build_embed(section: Section) -> Json:
     facts = ((label, _MARKDOWN.line(one_line(value))) for label, value in section.facts)
     return {
         "description": _MARKDOWN.text(section),
@@ -70,9 +77,9 @@ def _fits(body: Json) -> bool:
     descriptions = [length(embed["description"]) for embed in embeds]
     fields = [field for embed in embeds for field in embed["fields"]]
     return (
-        len(embeds) <= _EMBEDS
-        and all(len(embed["fields"]) <= _FIELDS for embed in embeds)
-        and all(description <= _DESCRIPTION for description in descriptions)
-        and all(length(field["value"]) <= _VALUE for field in fields)
-        and sum(descriptions) + sum(length(field["name"] + field["value"]) for field in fields) <= _TOTAL
+        len(embeds) <= _MAX_EMBEDS
+        and all(len(embed["fields"]) <= _MAX_FIELDS_PER_EMBED for embed in embeds)
+        and all(description <= _MAX_DESCRIPTION_CHARS for description in descriptions)
+        and all(length(field["value"]) <= _MAX_FIELD_CHARS for field in fields)
+        and sum(descriptions) + sum(length(field["name"] + field["value"]) for field in fields) <= _MAX_TOTAL_CHARS
     )

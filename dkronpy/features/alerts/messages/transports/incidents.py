@@ -1,4 +1,5 @@
-"""What the services that keep incidents have in common: one event for each subject, with the subject's key."""
+"""The shared logic of transports to paging services, such as PagerDuty, which keep an incident open until it is
+resolved. Each job or alarm in a notification (each *subject*) has its own incident, and gets its own event."""
 
 from __future__ import annotations
 
@@ -19,18 +20,16 @@ from dkronpy.features.alerts.messages.transports import Courier, Letter, Severit
 from dkronpy.features.alerts.messages.writing import write
 from dkronpy.features.alerts.model.notification import Subject
 
-_KEY: Final = 255
-"""The most characters of a key. PagerDuty takes the fewest."""
-_TEXT: Final = 15_000
-"""The most characters of a text. Opsgenie takes the fewest."""
-_AT_ONCE: Final = 8
-"""How many events are on their way at a time."""
-_REMEMBERED: Final = 1000
-"""For how many partly delivered letters a courier knows what has arrived."""
+_MAX_KEY_CHARS: Final = 255
+"""This is PagerDuty's limit, the lowest of all services."""
+_MAX_TEXT_CHARS: Final = 15_000
+"""This is Opsgenie's limit, the lowest of all services."""
+_MAX_CONCURRENT_EVENTS: Final = 8
+_MAX_REMEMBERED_MESSAGES: Final = 1000
 
 
 class Incident(NamedTuple):
-    """One subject, with a message and facts that are only about it."""
+    """One job or alarm with its own message. `key` identifies the incident at the service."""
 
     key: str
     subject: Subject
@@ -43,8 +42,10 @@ class Incident(NamedTuple):
 
     @property
     def text(self) -> str:
-        """What follows the title. Services pass it on to chats, so it mentions nobody."""
-        return fitted(self.message, lambda message: harmless(body_text(message)), lambda text: length(text) <= _TEXT)
+        """The message's body. Mentions are disabled, because services forward the text to chats."""
+        return fitted(
+            self.message, lambda message: harmless(body_text(message)), lambda text: length(text) <= _MAX_TEXT_CHARS
+        )
 
     @property
     def links(self) -> tuple[Link, ...]:
@@ -56,7 +57,7 @@ class Incident(NamedTuple):
 
 
 class Desk(ABC):
-    """A service that keeps incidents. All methods raise NotSent, and do nothing if there is nothing to change."""
+    """The client of a paging service. All methods raise DeliveryError, and do nothing if nothing has to change."""
 
     @abstractmethod
     async def trigger(self, incident: Incident) -> None:
@@ -74,63 +75,65 @@ class Desk(ABC):
 
     @abstractmethod
     async def test(self, incident: Incident) -> None:
-        """Show people an incident that does not stay open."""
+        """Open a test incident that closes again without a user's help."""
 
 
-_Step = Callable[[Incident], Awaitable[None]]
+_Operation = Callable[[Incident], Awaitable[None]]
 
 
 class IncidentCourier(Courier):
-    """Remembers which events of a letter have arrived, so that the next attempt goes on from there."""
+    """A transport that remembers which events of a message were delivered, so that a retry only sends the rest."""
 
     def __init__(self) -> None:
-        self._arrived: dict[str, set[tuple[str, bool]]] = {}
-        """By letter: the key of each event, and whether it was about the end."""
+        self._delivered: dict[str, set[tuple[str, bool]]] = {}
+        """The delivered events by message id, each as (subject key, whether the event reported a recovery)."""
 
-    async def report(self, desk: Desk, letter: Letter) -> None:
-        """Send an event for each subject, the most severe first. Raises NotSent."""
-        arrived = self._arrived.setdefault(letter.id, set())
-        if len(self._arrived) > _REMEMBERED:
-            del self._arrived[next(iter(self._arrived))]
-        # Of several subjects with one key, the last says what holds.
-        newest = {job.subject.key: job for job in letter.facts.jobs}
-        due = [job for key, job in newest.items() if (key, bool(job.subject.ended)) not in arrived]
+    async def report(self, api: Desk, outgoing: Letter) -> None:
+        """Send an event for each subject, the most severe first. Raises DeliveryError."""
+        delivered = self._delivered.setdefault(outgoing.id, set())
+        if len(self._delivered) > _MAX_REMEMBERED_MESSAGES:
+            del self._delivered[next(iter(self._delivered))]
+        # If several subjects have the same key, the last one is the most recent.
+        newest = {job.subject.key: job for job in outgoing.facts.jobs}
+        due = [job for key, job in newest.items() if (key, bool(job.subject.ended)) not in delivered]
         jobs = iter(sorted(due, key=lambda job: (bool(job.subject.ended), -severity_of(job.subject))))
         async with asyncio.TaskGroup() as group:
-            senders = [group.create_task(_send(desk, letter, jobs, arrived)) for _ in range(_AT_ONCE)]
+            senders = [group.create_task(_send(api, outgoing, jobs, delivered)) for _ in range(_MAX_CONCURRENT_EVENTS)]
         if error := next(filter(None, (sender.result() for sender in senders)), None):
             raise error
-        self._arrived.pop(letter.id, None)
+        self._delivered.pop(outgoing.id, None)
 
 
-async def _send(desk: Desk, letter: Letter, jobs: Iterator[JobFacts], arrived: set[tuple[str, bool]]) -> NotSent | None:
-    """Send events until one fails, and return its error. So an event that is refused holds back no other, and a
-    service that is down gets only a few requests."""
+async def _send(
+    api: Desk, outgoing: Letter, jobs: Iterator[JobFacts], delivered: set[tuple[str, bool]]
+) -> NotSent | None:
+    """Send events from the shared iterator `jobs` until one fails, and return its error. Several of these tasks run at
+    once, so a refused event blocks no other, and a service that is down gets only a few requests."""
     for job in jobs:
         try:
-            await _step(desk, job.subject)(_incident(letter, job))
+            await _choose_operation(api, job.subject)(_build_incident(outgoing, job))
         except NotSent as error:
             return error
-        arrived.add((job.subject.key, bool(job.subject.ended)))
+        delivered.add((job.subject.key, bool(job.subject.ended)))
     return None
 
 
-def _step(desk: Desk, subject: Subject) -> _Step:
-    """A failure that ended before the service heard of it is resolved, too: an earlier attempt may have got through."""
+def _choose_operation(api: Desk, subject: Subject) -> _Operation:
     if subject.outage.problem is Problem.TEST:
-        return desk.test
+        return api.test
+    # Resolve even an incident that seems never to have been opened: a failed attempt may have reached the service.
     if subject.ended or subject.occasion is Occasion.CLOSED:
-        return desk.resolve
+        return api.resolve
     if subject.occasion is Occasion.TAKEN:
-        return desk.acknowledge
-    return desk.renew if subject.anew or subject.occasion is Occasion.RETURNED else desk.trigger
+        return api.acknowledge
+    return api.renew if subject.anew or subject.occasion is Occasion.RETURNED else api.trigger
 
 
-def _incident(letter: Letter, job: JobFacts) -> Incident:
+def _build_incident(outgoing: Letter, job: JobFacts) -> Incident:
     subject = job.subject
-    alone = replace(letter.facts.notification, subjects=(subject,), more=0, last=False, digest=False)
-    facts = replace(letter.facts, notification=alone, jobs=(job,))
-    key = letter.id if subject.outage.problem is Problem.TEST else subject.key  # a job may have the test's name
-    if len(key) > _KEY:
-        key = f"{key[: _KEY - 17]} {sha256(key.encode()).hexdigest()[:16]}"
+    single = replace(outgoing.facts.notification, subjects=(subject,), more=0, last=False, digest=False)
+    facts = replace(outgoing.facts, notification=single, jobs=(job,))
+    key = outgoing.id if subject.outage.problem is Problem.TEST else subject.key  # a job may have the test's name
+    if len(key) > _MAX_KEY_CHARS:
+        key = f"{key[: _MAX_KEY_CHARS - 17]} {sha256(key.encode()).hexdigest()[:16]}"
     return Incident(key, subject, write(facts), facts)

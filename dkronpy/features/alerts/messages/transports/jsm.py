@@ -1,4 +1,4 @@
-"""Keeps alerts in Jira Service Management. Its API for integrations is that of Opsgenie, at another address."""
+"""Opens and closes alerts in Jira Service Management, which offers Opsgenie's API at another address."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.channel_kinds import JSM_SERVER
 
 REGIONS: Final = {"us": JSM_SERVER, "eu": JSM_SERVER}
-"""Apprise's URLs name a region, although it makes no difference."""
+"""A channel that is set up through the Apprise library names a region, although all regions have the same URL."""
 
 
 class JsmDesk(OpsgenieDesk):
@@ -21,9 +21,9 @@ class JsmDesk(OpsgenieDesk):
 
 
 class JsmCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         assert channel.jsm is not None
-        await self.report(JsmDesk(channel.jsm.key, channel.jsm.server), letter)
+        await self.report(JsmDesk(channel.jsm.key, channel.jsm.server), outgoing)
 
 
-COURIER: Final = JsmCourier
+TRANSPORT: Final = JsmCourier

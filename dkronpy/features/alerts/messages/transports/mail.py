@@ -12,16 +12,16 @@ from dkronpy.features.alerts.model.channel import Channel
 
 
 class MailCourier(Courier):
-    longest = None
+    longest = None  # each SMTP command has its own timeout
 
     def __init__(self) -> None:
         self._mailer = Mailer()
 
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         assert channel.mail is not None
         server, sender, to = server_of(channel.mail, settings), sender_of(channel.mail, settings), channel.mail.to
-        mail = compose(letter.id, letter.facts.notification, letter.message, sender, to, letter.facts.now)
-        await self._mailer.send(letter.id, mail, server, to, settings)
+        mail = compose(outgoing.id, outgoing.facts.notification, outgoing.message, sender, to, outgoing.facts.now)
+        await self._mailer.send(outgoing.id, mail, server, to, settings)
 
     @staticmethod
     def fault(channel: Channel, settings: Settings) -> str:
@@ -32,4 +32,4 @@ class MailCourier(Courier):
         return ""
 
 
-COURIER: Final = MailCourier
+TRANSPORT: Final = MailCourier

@@ -1,4 +1,4 @@
-"""Delivers messages to an incoming web hook of Mattermost, as attachments. Its buttons can't be links."""
+"""Delivers messages to an incoming web hook of Mattermost. Links stay in the text: its buttons can't open URLs."""
 
 from __future__ import annotations
 
@@ -13,41 +13,41 @@ from dkronpy.features.alerts.messages.transports import Courier, Letter, Severit
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import one_line
 
-_BYTES: Final = 16_383
-"""The most characters of a post. Attachments may be longer, but nobody would read them."""
+_MAX_BODY_BYTES: Final = 16_383
+"""This is Mattermost's limit for the text of a post. Attachments may be longer, but nobody would read them."""
 
 
 class _MattermostMarkdown(Markdown):
     def escaped(self, line: str) -> str:
-        """Mattermost makes a link of `<URL|text>` even after a backslash."""
+        # Mattermost turns `<URL|text>` into a link even after a backslash.
         return super().escaped(line).replace("\\<", "&lt;")
 
 
-_DIALECT: Final = _MattermostMarkdown()
+_MARKUP: Final = _MattermostMarkdown()
 
 
 class MattermostCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        body = fitted(letter.message, _body, lambda body: size(body) <= _BYTES)
-        if letter.severity is Severity.HIGH:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+        body = fitted(outgoing.message, _build_body, lambda body: size(body) <= _MAX_BODY_BYTES)
+        if outgoing.severity is Severity.HIGH:
             body["priority"] = {"priority": "urgent"}
         await post(channel.mattermost, body, "Mattermost")
 
 
-COURIER: Final = MattermostCourier
+TRANSPORT: Final = MattermostCourier
 
 
-def _body(message: Message) -> Json:
-    attachments = [{"color": message.colour, **_attachment(section)} for section in message.sections]
+def _build_body(message: Message) -> Json:
+    attachments = [{"color": message.colour, **_build_attachment(section)} for section in message.sections]
     if message.notes:
-        attachments.append({"text": "\n".join(map(_DIALECT.line, message.notes))})
-    return {"text": f"#### {_DIALECT.line(message.title)}", "attachments": attachments}
+        attachments.append({"text": "\n".join(map(_MARKUP.line, message.notes))})
+    return {"text": f"#### {_MARKUP.line(message.title)}", "attachments": attachments}
 
 
-def _attachment(section: Section) -> Json:
+def _build_attachment(section: Section) -> Json:
     return {
-        "text": _DIALECT.text(section),
+        "text": _MARKUP.text(section),
         "fields": [
-            {"title": label, "value": _DIALECT.line(one_line(value)), "short": True} for label, value in section.facts
+            {"title": label, "value": _MARKUP.line(one_line(value)), "short": True} for label, value in section.facts
         ],
     }

@@ -1,4 +1,4 @@
-"""Lets the notifier of a package deliver a message."""
+"""Delivers messages through a notifier plug-in, which another installed Python package provides."""
 
 from __future__ import annotations
 
@@ -14,15 +14,14 @@ from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work
 
 TIMEOUT: Final = 50.0
-"""Seconds until the message must have been delivered."""
 
 
 class NotifierCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         if fault := notifier_fault(channel.notifier):
             raise NotSent(f"notifier {fault}")
         try:
-            await work(Task("notifier", channel.notifier, channel.notifier_config, letter.as_json(), TIMEOUT))
+            await work(Task("notifier", channel.notifier, channel.notifier_config, outgoing.as_json(), TIMEOUT))
         except Failed as error:
             secrets = split_secrets(channel)[1].values()
             why = quoted(str(error), secrets, 500)
@@ -33,4 +32,4 @@ class NotifierCourier(Courier):
         return notifier_fault(channel.notifier)
 
 
-COURIER: Final = NotifierCourier
+TRANSPORT: Final = NotifierCourier

@@ -1,4 +1,4 @@
-"""Publishes messages to a topic of ntfy."""
+"""Publishes messages to a topic of ntfy, a push notification service."""
 
 from __future__ import annotations
 
@@ -15,30 +15,30 @@ from dkronpy.features.alerts.model.channel import Channel
 
 BYTES: Final = 3800
 """ntfy turns a text of over 4,096 bytes into a file, and the push services of phones take about 4,000 in all."""
-_BUTTONS: Final = 3
+_MAX_BUTTONS: Final = 3
 _PRIORITIES: Final = {Severity.HIGH: 5, Severity.NORMAL: 3, Severity.LOW: 2}
 
 
 class NtfyCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         assert channel.ntfy is not None
         parts, token = urlsplit(channel.ntfy.url), channel.ntfy.token
         root, _, topic = parts.path.rstrip("/").rpartition("/")
-        body = fitted(letter.message, _body, lambda body: size(body) <= BYTES)
+        body = fitted(outgoing.message, _build_body, lambda body: size(body) <= BYTES)
         await post(
             parts._replace(path=f"{root}/").geturl(),
-            {**body, "topic": topic, "priority": _PRIORITIES[letter.severity]},
+            {**body, "topic": topic, "priority": _PRIORITIES[outgoing.severity]},
             "ntfy",
             authorization=token and f"Bearer {token}",
             secrets=[topic, token],
         )
 
 
-COURIER: Final = NtfyCourier
+TRANSPORT: Final = NtfyCourier
 
 
-def _body(message: Message) -> Json:
-    links = main_links(message)[:_BUTTONS]
+def _build_body(message: Message) -> Json:
+    links = main_links(message)[:_MAX_BUTTONS]
     return {
         "title": message.title,
         "message": body_text(without_links(message, links)) or message.title,

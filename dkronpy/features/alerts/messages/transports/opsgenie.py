@@ -1,4 +1,4 @@
-"""Keeps alerts in Opsgenie, through its Alert API."""
+"""Opens, acknowledges and closes alerts in Opsgenie, through its Alert API."""
 
 from __future__ import annotations
 
@@ -20,28 +20,27 @@ from dkronpy.util.plain_text import one_line
 
 REGIONS: Final = {"us": "https://api.opsgenie.com", "eu": "https://api.eu.opsgenie.com"}
 _PRIORITIES: Final = {Severity.HIGH: "P1", Severity.NORMAL: "P3", Severity.LOW: "P4"}
-_MESSAGE, _USER = 130, 100
-"""The most characters of an alert's message, and of a user's name."""
-_PAUSES: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
-"""Seconds between the questions whether a request has taken effect."""
+_MAX_MESSAGE_CHARS: Final = 130
+_MAX_USER_CHARS: Final = 100
+_POLL_DELAYS_SECONDS: Final = (0.1, 0.2, 0.5, 1.0, 2.0, 4.0)
 
 
-class _Receipt(msgspec.Struct, frozen=True, rename="camel"):
+class _AcceptedRequest(msgspec.Struct, frozen=True, rename="camel"):
     request_id: str
 
 
-class _Outcome(msgspec.Struct, frozen=True, rename="camel"):
+class _RequestOutcome(msgspec.Struct, frozen=True, rename="camel"):
     is_success: bool = True
     status: str = ""
 
 
-class _Status(msgspec.Struct, frozen=True):
-    data: _Outcome | None = None
+class _RequestStatus(msgspec.Struct, frozen=True):
+    data: _RequestOutcome | None = None
 
 
 @dataclass(frozen=True)
 class OpsgenieDesk(Desk):
-    """`server` is a region or a URL. Every alert has the fields in `fixed`."""
+    """A client of Opsgenie. `server` is a region or a URL, and `extra_fields` are added to every alert."""
 
     service: ClassVar[str] = "Opsgenie"
     regions: ClassVar[dict[str, str]] = REGIONS
@@ -54,36 +53,37 @@ class OpsgenieDesk(Desk):
         await self._create(incident)
 
     async def renew(self, incident: Incident) -> None:
-        await self._wait_for(await self._act("close", incident))
+        await self._wait_for(await self._post_action("close", incident))
         await self._create(incident)
 
     async def acknowledge(self, incident: Incident) -> None:
-        await self._act("acknowledge", incident, user=clipped(one_line(incident.subject.by), _USER) or "dkron")
+        user = clipped(one_line(incident.subject.by), _MAX_USER_CHARS) or "dkron"
+        await self._post_action("acknowledge", incident, user=user)
 
     async def resolve(self, incident: Incident) -> None:
-        await self._act("close", incident)
+        await self._post_action("close", incident)
 
     async def test(self, incident: Incident) -> None:
         outcome = await self._wait_for(await self._create(incident))
         if outcome is not None and not outcome.is_success:
             why = quoted(outcome.status, [self.key])
             raise NotSent(f"{self.service} took the request, but made no alert: check the integration's rules{why}")
-        await self._act("close", incident)
+        await self._post_action("close", incident)
 
-    async def _wait_for(self, answer: bytes) -> _Outcome | None:
-        """Wait until a request has taken effect. The service only promises that, so the next one could overtake it.
-        A key that may not read is always refused: then all pauses pass, and the outcome is unknown."""
-        url = self._url(f"/requests/{quote(decoded(answer, _Receipt, self.service).request_id, safe='')}")
-        for pause in _PAUSES:
-            await asyncio.sleep(pause)
+    async def _wait_for(self, response: bytes) -> _RequestOutcome | None:
+        """Poll until a request has taken effect. Opsgenie works asynchronously, so the next request could overtake it.
+        Return None if the outcome stays unknown, which is always the case for a key without read access."""
+        url = self._url(f"/requests/{quote(decoded(response, _AcceptedRequest, self.service).request_id, safe='')}")
+        for delay in _POLL_DELAYS_SECONDS:
+            await asyncio.sleep(delay)
             with suppress(Refused):
                 status = await get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
-                return decoded(status, _Status, self.service).data
+                return decoded(status, _RequestStatus, self.service).data
         return None
 
     async def _create(self, incident: Incident) -> bytes:
         alert = {
-            "message": clipped(incident.title, _MESSAGE),
+            "message": clipped(incident.title, _MAX_MESSAGE_CHARS),
             "alias": _alias(incident),
             "description": incident.text,
             "priority": _PRIORITIES[incident.severity],
@@ -92,7 +92,7 @@ class OpsgenieDesk(Desk):
         }
         return await self._post("", alert | self.fixed)
 
-    async def _act(self, action: str, incident: Incident, **fields: str) -> bytes:
+    async def _post_action(self, action: str, incident: Incident, **fields: str) -> bytes:
         path = f"/{quote(_alias(incident), safe='')}/{action}?identifierType=alias"
         return await self._post(path, {"note": incident.title, **fields})
 
@@ -106,14 +106,14 @@ class OpsgenieDesk(Desk):
 
 
 def _alias(incident: Incident) -> str:
-    """An alias becomes a part of a path, where proxies may decode a slash."""
+    # The alias becomes a part of a URL path, in which proxies may decode an escaped slash.
     return incident.key.replace("/", ":")
 
 
 class OpsgenieCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         assert channel.opsgenie is not None
-        await self.report(OpsgenieDesk(channel.opsgenie.key, channel.opsgenie.server), letter)
+        await self.report(OpsgenieDesk(channel.opsgenie.key, channel.opsgenie.server), outgoing)
 
 
-COURIER: Final = OpsgenieCourier
+TRANSPORT: Final = OpsgenieCourier

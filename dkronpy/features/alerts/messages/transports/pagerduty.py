@@ -1,4 +1,4 @@
-"""Keeps incidents in PagerDuty, through its Events API v2."""
+"""Opens, acknowledges and resolves incidents in PagerDuty, through its Events API v2."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _SEVERITIES: Final = {Severity.HIGH: "critical", Severity.NORMAL: "error", Sever
 
 @dataclass(frozen=True)
 class PagerDutyDesk(Desk):
-    """`server` is a region or a URL. Every incident has the fields in `fixed`, the `details` and the `links`."""
+    """A client of PagerDuty. `server` is a region or a URL. The last three fields are added to every incident."""
 
     key: str = field(repr=False)
     server: str
@@ -43,7 +43,7 @@ class PagerDutyDesk(Desk):
         await self._send("trigger", incident, {"payload": payload, "links": links, "client": "dkron"})
 
     async def renew(self, incident: Incident) -> None:
-        """An acknowledged incident pages nobody, whatever arrives, and no event takes the acknowledgement back."""
+        # An acknowledged incident never pages again, and no event undoes the acknowledgement.
         await self.resolve(incident)
         await self.trigger(incident)
 
@@ -64,9 +64,9 @@ class PagerDutyDesk(Desk):
 
 
 class PagerDutyCourier(IncidentCourier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         assert channel.pagerduty is not None
-        await self.report(PagerDutyDesk(channel.pagerduty.key, channel.pagerduty.server), letter)
+        await self.report(PagerDutyDesk(channel.pagerduty.key, channel.pagerduty.server), outgoing)
 
 
-COURIER: Final = PagerDutyCourier
+TRANSPORT: Final = PagerDutyCourier

@@ -16,47 +16,52 @@ from dkronpy.features.alerts.messages.transports import Courier, Letter
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.util.plain_text import one_line
 
-_HEADER, _TEXT, _FIELD, _FIELDS = 150, 3000, 2000, 10
-"""The most characters of a header, a text and a field, and the most fields of a block."""
-_BLOCKS, _BYTES = 20, 12_000
-"""Slack documents 50 blocks and no total size, but users report that it refuses more than this."""
-_MRKDWN: Final = Mrkdwn()
+_MAX_HEADER_CHARS: Final = 150
+_MAX_TEXT_CHARS: Final = 3000
+_MAX_FIELD_CHARS: Final = 2000
+_MAX_FIELDS_PER_BLOCK: Final = 10
+# Slack documents 50 blocks and no total size, but its users report that it refuses more than these two limits.
+_MAX_BLOCKS: Final = 20
+_MAX_BODY_BYTES: Final = 12_000
+_MARKUP: Final = Mrkdwn()
 
 
 class SlackCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        await post(channel.slack, fitted(letter.message, _body, _fits), "Slack")
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
+        await post(channel.slack, fitted(outgoing.message, _build_body, _fits), "Slack")
 
 
-COURIER: Final = SlackCourier
+TRANSPORT: Final = SlackCourier
 
 
-def _body(message: Message) -> Json:
-    """`text` is what phones show. Only an attachment can have a colour."""
-    blocks = [block for section in message.sections for block in _blocks(section)]
+def _build_body(message: Message) -> Json:
+    blocks = [block for section in message.sections for block in _build_blocks(section)]
     if message.notes:
-        blocks.append({"type": "context", "elements": [_text("\n".join(map(_MRKDWN.line, message.notes)))]})
-    title = clipped(harmless(message.title), _HEADER)
+        blocks.append({"type": "context", "elements": [_text_object("\n".join(map(_MARKUP.line, message.notes)))]})
+    title = clipped(harmless(message.title), _MAX_HEADER_CHARS)
+    # Phones show `text` in their notifications. The blocks go into an attachment, because only that can have a colour.
     return {
-        "text": _MRKDWN.line(message.title),
+        "text": _MARKUP.line(message.title),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": title, "emoji": False}}],
         "attachments": [{"color": message.colour, "blocks": blocks}] if blocks else [],
         "unfurl_links": False,
     }
 
 
-def _blocks(section: Section) -> Iterator[Json]:
-    if head := _MRKDWN.head(section):
-        yield {"type": "section", "text": _text(head)}
-    fields = [_text(f"*{_MRKDWN.line(label)}*\n{_MRKDWN.line(one_line(value))}") for label, value in section.facts]
-    for start in range(0, len(fields), _FIELDS):
-        yield {"type": "section", "fields": fields[start : start + _FIELDS]}
-    for paragraph in filter(None, _MRKDWN.paragraphs(section)):
-        yield {"type": "section", "text": _text(paragraph)}
+def _build_blocks(section: Section) -> Iterator[Json]:
+    if head := _MARKUP.head(section):
+        yield {"type": "section", "text": _text_object(head)}
+    fields = [
+        _text_object(f"*{_MARKUP.line(label)}*\n{_MARKUP.line(one_line(value))}") for label, value in section.facts
+    ]
+    for start in range(0, len(fields), _MAX_FIELDS_PER_BLOCK):
+        yield {"type": "section", "fields": fields[start : start + _MAX_FIELDS_PER_BLOCK]}
+    for paragraph in filter(None, _MARKUP.paragraphs(section)):
+        yield {"type": "section", "text": _text_object(paragraph)}
 
 
-def _text(text: str) -> Json:
-    """`verbatim` keeps Slack from making mentions and links of plain words."""
+def _text_object(text: str) -> Json:
+    # `verbatim` keeps Slack from turning plain words into mentions and links.
     return {"type": "mrkdwn", "text": text, "verbatim": True}
 
 
@@ -65,8 +70,8 @@ def _fits(body: Json) -> bool:
     texts = [block["text"] for block in blocks if "text" in block]
     texts += [text for block in blocks for text in block.get("elements", ())]
     return (
-        len(blocks) <= _BLOCKS
-        and size(body) <= _BYTES
-        and all(length(text["text"]) <= _TEXT for text in texts)
-        and all(length(field["text"]) <= _FIELD for block in blocks for field in block.get("fields", ()))
+        len(blocks) <= _MAX_BLOCKS
+        and size(body) <= _MAX_BODY_BYTES
+        and all(length(text["text"]) <= _MAX_TEXT_CHARS for text in texts)
+        and all(length(field["text"]) <= _MAX_FIELD_CHARS for block in blocks for field in block.get("fields", ()))
     )

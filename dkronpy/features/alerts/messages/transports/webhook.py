@@ -1,4 +1,4 @@
-"""Delivers messages to web hooks."""
+"""Delivers messages to generic web hooks, as a JSON object or in the form of a user's template."""
 
 from __future__ import annotations
 
@@ -22,26 +22,25 @@ from dkronpy.util.net.hosts import join_host_port
 
 # ---- The templates of web hooks: text with `{{field}}`, or `{{field|filter}}`.
 
-_FIELD: Final = re.compile(r"\{\{(.*?)\}\}")
-_FILTERS: Final[Mapping[str, Callable[[str], str]]] = {"html": lambda text: escape(text, quote=False)}
-"""Besides `json`, which also takes other values than text."""
+_PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{(.*?)\}\}")
+_TEXT_FILTERS: Final[Mapping[str, Callable[[str], str]]] = {"html": lambda text: escape(text, quote=False)}
+"""The filters for text. `render` handles the filter `json` itself, because that also accepts other values."""
 
 
 class TemplateError(ValueError):
-    """Says what is wrong with a template."""
+    """A template uses an unknown field or filter."""
 
 
 def content_type(template: str) -> str:
-    """Return the type of a body, judged by how it begins."""
     return "application/json" if re.match(r"\s*(\[|\{(?!\{))", template) else "text/plain; charset=utf-8"
 
 
 def render(template: str, values: Mapping[str, Any], type: str) -> str:
     """Return the template with its fields replaced. Values are escaped so that they stay text in a body of this content
     type. Raises TemplateError."""
-    inside = _escape(type)
+    escape_value = _choose_escaper(type)
 
-    def replaced(match: re.Match[str]) -> str:
+    def substitute(match: re.Match[str]) -> str:
         name, *filters = (part.strip() for part in match[1].split("|"))
         if name not in values:
             raise TemplateError(f"there is no field {match[0][:40]}: use one of {', '.join(values)}")
@@ -51,12 +50,12 @@ def render(template: str, values: Mapping[str, Any], type: str) -> str:
         for index, filter in enumerate(filters):
             if filter == "json" and index == len(filters) - 1:
                 return json.dumps(value)
-            if filter not in _FILTERS:
+            if filter not in _TEXT_FILTERS:
                 raise TemplateError(f"there is no filter {filter[:40]!r}: use json or html")
-            value = _FILTERS[filter](value)
-        return inside(value)
+            value = _TEXT_FILTERS[filter](value)
+        return escape_value(value)
 
-    return _FIELD.sub(replaced, template)
+    return _PLACEHOLDER_PATTERN.sub(substitute, template)
 
 
 def _media_type(type: str) -> str:
@@ -64,7 +63,7 @@ def _media_type(type: str) -> str:
     return type.partition(";")[0].strip().lower()
 
 
-def _escape(type: str) -> Callable[[str], str]:
+def _choose_escaper(type: str) -> Callable[[str], str]:
     kind = _media_type(type)
     if kind.endswith("json"):
         return lambda text: json.dumps(text)[1:-1]  # the template has the quotes
@@ -77,14 +76,14 @@ def _escape(type: str) -> Callable[[str], str]:
 
 
 class WebhookCourier(Courier):
-    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+    async def deliver(self, channel: Channel, outgoing: Letter, settings: Settings) -> None:
         hook = channel.webhook
         assert hook is not None
-        parts, headers, values = urlsplit(hook.url), _headers(hook), letter.as_json()
+        parts, headers, values = urlsplit(hook.url), _build_headers(hook), outgoing.as_json()
         where = f"the web hook at {join_host_port(parts.hostname or '', parts.port)}"
-        headers["Idempotency-Key"] = letter.id
+        headers["Idempotency-Key"] = outgoing.id
         try:
-            body = render(hook.body, values, headers["Content-Type"]) if hook.body else _everything(values)
+            body = render(hook.body, values, headers["Content-Type"]) if hook.body else _default_body(values)
         except TemplateError as error:
             raise NotSent(f"the body of {where} is not a valid template: {error}") from None
         secrets = (hook.url.partition("://")[2], *hook.headers.values())
@@ -92,11 +91,11 @@ class WebhookCourier(Courier):
 
     @staticmethod
     def check(channel: Channel, sample: Letter) -> None:
-        """Fill in the template. The result must be JSON if the hook says so."""
+        """Check that the template renders, and that the result is valid JSON if the content type is JSON."""
         hook = channel.webhook
         if hook is None or not hook.body:
             return
-        type = _headers(hook)["Content-Type"]
+        type = _build_headers(hook)["Content-Type"]
         try:
             body = render(hook.body, sample.as_json(), type)
             if _media_type(type).endswith("json"):
@@ -108,15 +107,15 @@ class WebhookCourier(Courier):
             raise SpecError([("webhook.body", f"does not result in JSON ({error}): {fix}")]) from None
 
 
-def _everything(values: Mapping[str, Any]) -> str:
+def _default_body(values: Mapping[str, Any]) -> str:
     """Return the body of a hook without a template. Slack and Mattermost show its `text`."""
     return json.dumps({**values, "title": harmless(values["title"]), "text": harmless(values["text"])})
 
 
-def _headers(hook: Webhook) -> CIMultiDict[str]:
+def _build_headers(hook: Webhook) -> CIMultiDict[str]:
     headers = CIMultiDict({"Content-Type": content_type(hook.body or "{")})
     headers.update(hook.headers)
     return headers
 
 
-COURIER: Final = WebhookCourier
+TRANSPORT: Final = WebhookCourier

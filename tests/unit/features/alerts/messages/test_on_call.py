@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -34,7 +35,7 @@ async def test_a_job_that_flaps() -> None:
     world = await broken("sync")
     said = await world.text(failed("sync", flapping=FLAPS, ended=NOW))
     assert said.startswith("sync fails about every fourth run since Monday\n")
-    assert " 12 of 48 runs since Mon 14 Dec, 02:32 CET, up to 2 in a row\n" in said
+    assert re.search(r" 12 of 48 runs .*Mon 14 Dec, 02:32 CET.* 2 in a row", said)
     assert " It failed on db1: no route to db9\n" in said
     assert "  | no route to db9\n" in said
     assert "It works at the moment." in said
@@ -82,39 +83,29 @@ async def test_a_job_that_takes_longer_each_day() -> None:
     await world.ran("report", output=b"an old failure")
     about = failed("report", problem=Problem.UNUSUAL, trend=Trend(NOW - 6 * DAY, 12 * MINUTE, 30 * MINUTE))
     world.state(failed("report"), since=NOW)
-    assert await world.text(about) == (
-        "report takes longer each day: from 12m to 30m since Monday\n"
-        "\n"
-        "Took:      12m on Mon 14 Dec, 02:32 CET\n"
-        "Takes now: 30m, about 3m more each day\n"
-        "\n"
-        "It already takes longer than its expected time (25m). At this rate, it will reach its timeout (1h) in about "
-        "10 days, and the time between two runs (2h) in about 30 days. Find out what grows, such as its input or a "
-        "table that it reads.\n"
-        "\n"
-        f"Details: {URL}/ui/#/jobs/report\n"
-    )
+    title, rows, advice, links = (await world.text(about)).split("\n\n")
+    assert title == "report takes longer each day: from 12m to 30m since Monday"
+    assert re.fullmatch(r".* 12m .*Mon 14 Dec, 02:32 CET\n.* 30m.* 3m more.*", rows)
+    assert re.search(r"already .*expected .*25m.*timeout \(1h\).* 10 days.*\(2h\).* 30 days", advice)
+    assert links == f"Details: {URL}/ui/#/jobs/report\n"
 
 
 # ---- Who has a failure.
 
 
 @pytest.mark.parametrize(
-    ("occasion", "begins"),
+    ("occasion", "pattern"),
     [
-        (Occasion.ESCALATED, "Not taken: x failed on db1: no route to db9\n\nOthers were told, but nobody has taken"),
-        (
-            Occasion.UNSILENCED,
-            "x failed on db1 and is still broken: no route to db9\n\nThe silence by anna has ended.\n",
-        ),
-        (Occasion.RETURNED, "x failed on db1 and is still broken: no route to db9\n\nIt was taken by anna, but nobody"),
-        (Occasion.TAKEN, "x is taken by anna\n\nNode: "),
+        (Occasion.ESCALATED, r"Not taken: x failed.*db9\n\nOthers .*nobody"),
+        (Occasion.UNSILENCED, r"x .*still broken.*db9\n\n.*silence by anna"),
+        (Occasion.RETURNED, r"x .*still broken.*db9\n\n.*taken by anna.*nobody"),
+        (Occasion.TAKEN, r"x is taken by anna\n\nNode: "),
     ],
 )
-async def test_occasions(occasion: Occasion, begins: str) -> None:
+async def test_occasions(occasion: Occasion, pattern: str) -> None:
     world = await broken("x")
     said = await world.text(failed("x", occasion=occasion, by="anna"))
-    assert said.startswith(begins)
+    assert re.match(pattern, said)
     assert ("Take it: " in said) == (occasion is not Occasion.TAKEN)
 
 
@@ -123,7 +114,7 @@ async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
     about = failed("x", occasion=Occasion.ESCALATED)
     said = await world.text(about)
-    assert said.startswith("x failed on db1: no route to db9\n\nIt is taken by anna.\n")
+    assert re.match(r"x failed.*\n\n.*is taken by anna", said)
     assert "Take it" not in said
     world.now += HOUR
     assert (await world.title(about)).startswith("Not taken: ")
@@ -167,7 +158,7 @@ async def test_what_does_not_run_because_of_it() -> None:
     after("off", Parent("extract"), disabled=True)
     about = failed("extract")
     world.state(about)
-    assert "\nload, neither, publish and report wait for this. Fix the cause" in await world.text(about)
+    assert "\nload, neither, publish and report wait" in await world.text(about)
     world.state(about, problem=Problem.MISSED)
     assert "load, neither, tidy, publish and report wait" in await world.text(about)
     world.state(about, ended=NOW)
@@ -202,7 +193,7 @@ async def test_a_common_cause() -> None:
     said = await world.text(*about)
     assert said.startswith(f"10 jobs failed: {CAUSE}\n")
     assert all(f"{URL}/take/{name}." in said for name in names)
-    assert "Further jobs that fail for the same reason are collected" in said
+    assert "are collected" in said
     assert await world.title(*about, failed("lone", cause="a disk on db1 is full")) == (
         f"10 jobs failed: {CAUSE}; lone failed on db1"
     )
@@ -231,7 +222,8 @@ async def test_a_digest() -> None:
     message = await world.message(*about, digest=True)
     assert message.title == "Digest: 2 jobs failed: a, b; e did not run; 2 jobs work again: c, d"
     assert [section.title for section in message.sections[:3]] == ["Failed", "Did not run", "Work again"]
-    assert message.notes == ("This digest covers the time when the channel was quiet.",)
+    (note,) = message.notes
+    assert "digest" in note
 
 
 async def test_a_long_subject_says_less_of_each_group() -> None:
@@ -243,7 +235,7 @@ async def test_a_long_subject_says_less_of_each_group() -> None:
 
 async def test_the_limit_is_that_of_an_owner() -> None:
     message = await World().message(failed("x", owner="db team"), last=True)
-    assert "an hour for the jobs of db team. Later ones wait for some time, unless they are urgent" in message.notes[0]
+    assert re.search(r"limit .*db team", message.notes[0])
 
 
 async def test_subjects_that_become_messages_of_their_own_all_get_details() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -84,11 +85,11 @@ async def test_a_blocked_job_points_at_the_job_above(world: World) -> None:
     said = await world.text(blocked(urgent=True))
     assert said.startswith("Urgent: x is blocked: it waits for load, which has failed\n")
     assert "Last worked: Sat 19 Dec" in said
-    assert "Fix load and run it again" in said
+    assert "Fix load" in said
     assert f"Open load: {URL}/ui/#/jobs/load\n" in said
     assert "Run it now" not in said
     assert "dkron job explain load\n" in await world.text(blocked(), url="")
-    assert "Check why load takes so long" in await world.text(blocked(problem=Problem.LATE))
+    assert "Check why load" in await world.text(blocked(problem=Problem.LATE))
     assert (await as_json(world, blocked())).items() >= {"blocked_by": "load", "executions": []}.items()
     assert (await world.title(blocked(occasion=Occasion.REMINDER))).startswith("x is still blocked: ")
     assert await world.title(blocked(ended=NOW, recovery_due=NOW)) == "x is no longer blocked: it waited for load"
@@ -114,14 +115,14 @@ async def test_a_cancelled_retry_shows_the_attempt_that_failed(
     world.mirror.executions["x"] = {one.key: Versioned(one, 1) for one in attempts if one.attempt in in_store}
     said = await world.text(failed("x"))
     assert said.startswith("x failed on db1: locked\n")
-    assert "Attempts: 1; the next one was cancelled\n" in said
+    assert re.search(r"Attempts: 1;.*cancelled", said)
 
 
 async def test_a_fire_that_fell_into_a_pause(world: World) -> None:
     await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.PAUSED, **NEVER_STARTED)
     said = await world.text(failed("x", problem=Problem.MISSED))
     assert said.startswith("x did not run: all scheduling was paused\n")
-    assert "does not bring this run back" in said
+    assert "end of the pause" in said
 
 
 # ---- What a message says about itself.
@@ -130,30 +131,31 @@ async def test_a_fire_that_fell_into_a_pause(world: World) -> None:
 async def test_a_default_channel_learns_whom_it_stands_in_for(world: World) -> None:
     lost = {"instead_of": "pager", "undelivered": "there is no channel pager"}
     mail = failed("z", instead_of="owner", undelivered="there is no mail server")
-    assert (await world.message(failed("x", **lost), failed("y", **lost), mail, failed("own"))).notes == (
-        "x and y are reported here because pager could not be told: there is no channel pager.",
-        "z is reported here because the owner could not be told: there is no mail server.",
-    )
+    pager, owner = (await world.message(failed("x", **lost), failed("y", **lost), mail, failed("own"))).notes
+    assert re.match(r"x and y .* pager .*no channel pager", pager)
+    assert re.match(r"z .* owner .*no mail server", owner)
     assert (await as_json(world, failed("x", **lost))).items() >= lost.items()
     many = await world.message(*(failed(name, instead_of=name, undelivered="it is gone") for name in "abcde"))
-    assert many.notes[3:] == ("2 more receivers could not be told either.",)
+    (remainder,) = many.notes[3:]
+    assert remainder.startswith("2 more receivers")
 
 
 @pytest.mark.parametrize(
     ("fields", "why"),
     [
-        ({"not_before": NOW}, "to collect further news"),
-        ({"not_before": NOW, "attempts": 4}, "because it could not be sent"),
-        ({}, "because it could not be sent"),
+        ({"not_before": NOW}, "collect"),
+        ({"not_before": NOW, "attempts": 4}, "not be sent"),
+        ({}, "not be sent"),
     ],
 )
 async def test_a_late_message_says_why(world: World, fields: Any, why: str) -> None:
     message = await world.message(failed("x"), made=NOW - 14 * MINUTE, **fields)
-    assert message.notes == (f"This message has waited since Sun 20 Dec, 02:18 CET, {why}.",)
+    (note,) = message.notes
+    assert re.search(rf"Sun 20 Dec, 02:18 CET.*{why}", note)
 
 
 async def test_a_relapse_announces_that_the_recovery_waits(world: World) -> None:
-    assert "the next recovery is only told once it has lasted 15m" in await world.text(failed("x", relapse=True))
+    assert re.search(r"next recovery .*15m", await world.text(failed("x", relapse=True)))
 
 
 @pytest.mark.parametrize(

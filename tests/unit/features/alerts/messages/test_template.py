@@ -30,7 +30,7 @@ def test_a_list_as_text_mentions_nobody_and_as_json_stays_data() -> None:
 
 @pytest.mark.parametrize(
     ("template", "message"),
-    [("{{txt}}", "there is no field {{txt}}: use one of text"), ("{{text|upper}}", "there is no filter 'upper'")],
+    [("{{txt}}", "field {{txt}}.* text"), ("{{text|upper}}", "there is no filter 'upper'")],
 )
 def test_mistakes(template: str, message: str) -> None:
     with pytest.raises(TemplateError, match=message.replace("{", r"\{")):

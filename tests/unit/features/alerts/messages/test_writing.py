@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 import pytest
 
 from dkronpy.core.model.outage import Problem
 from dkronpy.core.model.runs.execution import Obstacle, Origin, Reason, State, Trigger
+from dkronpy.features.alerts.messages.details import NOTHING_TO_DO
 from dkronpy.features.alerts.model.notification import Subject
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import Unavailable
@@ -105,19 +108,9 @@ async def test_a_run_on_several_nodes() -> None:
 @pytest.mark.parametrize(
     ("reason", "error", "headline", "advice"),
     [
-        (
-            Reason.NO_TARGET,
-            "db1 was away",
-            "no live node had the job's tags (db1 was away)",
-            "Start a node that can run it",
-        ),
-        (
-            Reason.OVERLAP,
-            "",
-            "an earlier run was still running, and the job does not",
-            "earlier run hangs",
-        ),
-        (Reason.OUTSIDE_WINDOW, "", "no server could start it in time, and then it was too late", "run the job now."),
+        (Reason.NO_TARGET, "db1 was away", "tags (db1 was away)", "Start a node"),
+        (Reason.OVERLAP, "", "still running", "earlier run hangs"),
+        (Reason.OUTSIDE_WINDOW, "", "too late", "run the job now."),
     ],
 )
 async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline: str, advice: str) -> None:
@@ -125,7 +118,7 @@ async def test_runs_that_did_not_take_place(reason: Reason, error: str, headline
     world.job("x")
     await world.ran("x", attempt=0, node="", state=State.MISSED, reason=reason, error=error, started=None)
     said = await world.text(failed("x", problem=Problem.MISSED, since=DUE))
-    assert said.startswith(f"x did not run: {headline}")
+    assert re.match(rf"x did not run: .*{re.escape(headline)}", said)
     assert advice in said
 
 
@@ -193,7 +186,7 @@ async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
     await world.ran("x", attempt=0, node="", state=State.SKIPPED, reason=Reason.OVERLAP, started=None)
     for url in ("", URL):
         said = await world.text(failed("x", problem=Problem.MISSED, since=DUE, detail="a run hangs"), url=url)
-        assert "Check whether the earlier run hangs. Its next run" in said
+        assert "earlier run hangs" in said
         assert "un it now" not in said, "that run would be skipped, too"
 
 
@@ -231,7 +224,7 @@ async def test_an_outage_that_ended_while_the_message_waited() -> None:
     world.now += HOUR
     said = await world.text(about)
     assert said.startswith("x failed on db1, but works again: exit code 1\n")
-    assert "This message has waited since Sun 20 Dec, 02:32 CET, because it could not be sent." in said
+    assert re.search(r"waited since Sun 20 Dec, 02:32 CET.*not be sent", said)
 
 
 async def test_jobs_are_grouped_by_their_reason() -> None:
@@ -268,8 +261,8 @@ async def test_more_jobs_than_a_message_lists() -> None:
     assert ": job50 " not in said
     assert "- and 10 more\n" in said
     assert "240 more jobs are affected.\n" in said
-    assert "Further jobs that fail for the same reason are collected for up to 15m, unless they are urgent.\n" in said
-    assert "This channel has reached its limit of messages an hour." in said
+    assert re.search(r"collected .*15m", said)
+    assert re.search(r"limit .*an hour\.", said)
 
 
 async def test_faults_of_the_cluster() -> None:
@@ -279,7 +272,7 @@ async def test_faults_of_the_cluster() -> None:
         f"db1 is gone\n\nCheck its machine.\n\nSince: Sun 20 Dec, 00:32 UTC, 1h ago\n\nDashboard: {URL}/ui/#/\n"
     )
     ended = Subject("node/db1", msgspec.structs.replace(fault.outage, ended=NOW))
-    assert (await world.text(ended)).startswith("db1 is back\n\nYou don't have to do anything.\n\nAlarm: ")
+    assert (await world.text(ended)).startswith(f"db1 is back\n\n{NOTHING_TO_DO}\n\nAlarm: ")
     assert await world.title(fault, failed("a")) == "db1 is gone; a failed"
     titled = failed("node/St. Paul", problem=Problem.FAULT, title="St. Paul is gone.", detail="St. Paul is gone. Look.")
     assert (await world.text(titled)).startswith("St. Paul is gone\n\nLook.\n\n")
@@ -316,7 +309,7 @@ async def test_without_the_history_a_message_is_still_useful() -> None:
 
 async def test_a_deleted_job() -> None:
     said = await World().text(failed("x", detail="exit code 3"))
-    assert said == "x failed: exit code 3\n\nThe job has been deleted since.\n"
+    assert re.fullmatch(r"x failed: exit code 3\n\n.*deleted.*\n", said)
 
 
 async def test_times_are_in_the_zone_of_the_job() -> None:

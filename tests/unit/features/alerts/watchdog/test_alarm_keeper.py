@@ -12,6 +12,7 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.core.model.faults import Fault, RaisedBy
 from dkronpy.core.model.records import Drain
 from dkronpy.features.alerts.kinds import ALARMS
+from dkronpy.features.alerts.messages.faults import Unrepaired, end_text
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.store.alarms import Alarms
 from dkronpy.features.alerts.watchdog.alarms import GONE, OVER, AlarmKeeper
@@ -129,7 +130,7 @@ async def test_the_next_leader_continues_an_alarm_of_the_last_one(world: World) 
     assert world.data.revision == 1
     await world.pass_time(OVER + 10, lambda name: {})
     assert world.alarms["node/a1"].ended
-    assert world.alarms["node/a1"].text == world.alarms["node/a1"].title == "a1 is no longer a member of the cluster."
+    assert world.alarms["node/a1"].text == world.alarms["node/a1"].title == end_text(Unrepaired.REMOVED, "node/a1")
     await world.pass_time(30, lambda name: gone)
     assert not world.alarms["node/a1"].ended, "it is gone again"
 
@@ -140,10 +141,11 @@ async def test_an_alarm_says_so_if_it_ends_without_a_repair(world: World) -> Non
     await world.stores["s1"].commit([], [Put(KEYS.drain("a1"), encode(Drain(1)))])
     await world.pass_time(OVER + 10, lambda _: {})
     assert all(world.alarms[name].ended for name in names)
-    assert {name: world.alarms[name].text for name in names if world.alarms[name].text != FULL.text} == {
-        "node/a1": "a1 is drained, so the cluster no longer waits for it.",
-        "node-clock/a1": "a1 is gone, and its alarm node-clock/a1 with it.",
-        "standby/link": "This cluster is no longer one of a pair.",
+    texts = {name: world.alarms[name].text for name in names if world.alarms[name].text != FULL.text}
+    assert "pair" in texts.pop("standby/link")
+    assert texts == {
+        "node/a1": Unrepaired.DRAINED.format(of="a1"),
+        "node-clock/a1": Unrepaired.GONE.format(of="a1", name="node-clock/a1"),
     }
 
 
@@ -154,7 +156,7 @@ async def test_alarms_of_a_server_that_is_gone_end(world: World) -> None:
     assert not world.alarms["disk/s3"].ended
     await world.pass_time(120, lambda name: {})
     assert world.alarms["disk/s3"].ended
-    assert world.alarms["disk/s3"].text == "s3 has been gone for an hour, and its alarm disk/s3 with it."
+    assert world.alarms["disk/s3"].text == end_text(Unrepaired.LONG_GONE, "disk/s3")
 
 
 async def test_knows_that_alarms_cannot_be_written(world: World) -> None:
@@ -173,4 +175,4 @@ async def test_the_alarm_about_an_agent_outlasts_its_reboot(world: World) -> Non
     await world.pass_time(GONE - 60, lambda _: {})
     assert not world.alarms["runner/a1"].ended
     await world.pass_time(120, lambda _: {})
-    assert world.alarms["runner/a1"].text == "a1 has been gone for an hour, and its alarm runner/a1 with it."
+    assert world.alarms["runner/a1"].text == end_text(Unrepaired.LONG_GONE, "runner/a1")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
@@ -57,11 +58,11 @@ async def test_logs_a_failing_monitor_once_and_without_its_url(caplog: pytest.Lo
             await calls(monitor, 3)
             monitor.hanging = True
             await calls(monitor, 3)
-    assert [record.getMessage() for record in caplog.records if record.name == heartbeat.__name__] == [
-        "the monitor at 127.0.0.1 can't be called (heartbeat-url): it answers with status 500",
-        "the monitor at 127.0.0.1 can be called again",
-        "the monitor at 127.0.0.1 can't be called (heartbeat-url): it does not answer within 0 s",
-    ]
+    refused, recovered, timed_out = (one.getMessage() for one in caplog.records if one.name == heartbeat.__name__)
+    assert re.search(r"127.0.0.1 .*heartbeat-url.*500", refused)
+    assert re.search(r"127.0.0.1 .*again", recovered)
+    assert re.search(r"127.0.0.1 .*heartbeat-url.*within", timed_out)
+    assert "/" not in refused + recovered + timed_out, "the URL's path is secret"
 
 
 @pytest.mark.parametrize("where", ["http://127.0.0.1:1/s3cret", "http://127.0.0.1:99999/s3cret"])

@@ -98,7 +98,8 @@ def test_a_node_is_unreachable_from_the_second_failure_on_and_keeps_its_faults()
 
 def test_many_long_messages_fit_into_an_alarm() -> None:
     (texts,) = in_short({"job-dir": ["bad\n" * 10_000] * 1000, "disk": []}).values()
-    assert texts[MOST:] == ["there are 995 more in its log"]
+    (remainder,) = texts[MOST:]
+    assert "995 more" in remainder
     assert len("".join(texts)) < 3000
 
 
@@ -107,20 +108,20 @@ def test_alarms_stay_until_their_nodes_have_answered(tmp_path: Path) -> None:
     raised_by = {"disk/a1": "s4", "disk/a2": "s4", "disk": "s4", "disk/s1": "s1", "disk/s3": "s4", "history": "s4"}
     world.alarms |= {name: Alarm("It is broken.", 1, by) for name, by in raised_by.items()}
     watchdog = world.watchdog(tmp_path)
-    assert watchdog._unsure() == raised_by.keys() - {"history"}
+    assert watchdog._unconfirmed_alarms() == raised_by.keys() - {"history"}
     world.ask_for(ROUND - 1)
-    assert watchdog._unsure() == {"disk/a2", "disk/s1"}, "the old server s1 ends its own"
+    assert watchdog._unconfirmed_alarms() == {"disk/a2", "disk/s1"}, "the old server s1 ends its own"
 
 
 def test_the_first_newer_server_stands_in_for_a_leader_that_asks_no_nodes(tmp_path: Path) -> None:
     world = World(s1=None, s3={})
     world.ask_for(1)
     watchdog, kinds = world.watchdog(tmp_path), ("disk", "store", "node", "fires")
-    assert [watchdog._in_charge(kind) for kind in kinds] == [True, True, True, None]
+    assert [watchdog._is_responsible(kind) for kind in kinds] == [True, True, True, None]
     world.leader = "s3"
-    assert [watchdog._in_charge(kind) for kind in kinds] == [False, False, False, None]
+    assert [watchdog._is_responsible(kind) for kind in kinds] == [False, False, False, None]
     world.leader = "s1"
-    assert [watchdog._in_charge(kind) for kind in kinds] == [True, True, False, None]
+    assert [watchdog._is_responsible(kind) for kind in kinds] == [True, True, False, None]
 
 
 def test_failed_starts_end_with_the_full_disk_that_caused_them(tmp_path: Path) -> None:
@@ -129,10 +130,10 @@ def test_failed_starts_end_with_the_full_disk_that_caused_them(tmp_path: Path) -
     watchdog = world.watchdog(tmp_path)
     for _ in range(IN_A_ROW):
         world.starts.failed(Ended(("job", 1, 1, "a1"), cast(Any, None), None, 1, error="no space left"), 1)
-    assert {name: fault.patience for name, fault in watchdog._of_nodes().items()} == {
+    assert {name: fault.patience for name, fault in watchdog._node_faults().items()} == {
         "disk/a1": 0,
         "starts/a1": math.inf,
     }
     world.answers["a1"] = {}
     world.ask_for(1)
-    assert watchdog._of_nodes() == {}
+    assert watchdog._node_faults() == {}

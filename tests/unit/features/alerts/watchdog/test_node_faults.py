@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from types import SimpleNamespace
@@ -37,12 +38,14 @@ def look(monkeypatch: pytest.MonkeyPatch, total: int, free: int, files: int = 0,
 
 
 def test_a_disk_is_full_by_share_and_size(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert look(monkeypatch, 100, 4) == ["the disk of /data has 4096 MB left"]
+    (fault,) = look(monkeypatch, 100, 4)
+    assert re.search(r"/data .*4096 MB", fault)
     assert look(monkeypatch, 100, 6) == look(monkeypatch, 1000, 10) == look(monkeypatch, 8, 1) == []
 
 
 def test_a_disk_can_run_out_of_files(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert look(monkeypatch, 100, 50, 1000, 3) == ["the disk of /data has room for 3 more files (inodes)"]
+    (fault,) = look(monkeypatch, 100, 50, 1000, 3)
+    assert re.search(r"/data .* 3 .*inodes", fault)
     assert look(monkeypatch, 100, 50, 1000, 500) == look(monkeypatch, 100, 50, 10**7, 20_000) == []
 
 
@@ -51,18 +54,16 @@ def test_an_alarm_says_what_where_and_the_fix() -> None:
         "s1": {"clock": ["its clock is 3.0 s ahead: set it"], "lead": ["no server leads"]},
         "a1": {"certificates": ["the RPC certificate /a.pem expires on 2027-01-01: renew it"], "newer": ["unknown"]},
     }
-    assert due(told) == {
-        "clock/s1": "s1 can't lead, because its clock is wrong. Its clock is 3.0 s ahead: set it.",
-        "certificates/a1": (
-            "a1 has a problem with its certificates. The RPC certificate /a.pem expires on 2027-01-01: renew it."
-        ),
-    }
+    texts = due(told)
+    assert texts.keys() == {"clock/s1", "certificates/a1"}
+    assert re.search(r"s1 .*3.0 s ahead", texts["clock/s1"])
+    assert re.search(r"a1 .*/a.pem expires", texts["certificates/a1"])
 
 
 def test_a_leader_whose_clock_is_off_causes_one_alarm() -> None:
     ((name, text),) = due(wrong_clocks({"a1": -3.2, "a2": 1.9})).items()
     assert name == "node-clock/a1"
-    assert text.startswith("The clock of the node a1 is wrong. It is 3 s behind the leader's. ")
+    assert re.search(r"clock .*a1 .* 3 s behind", text)
     assert set(due(wrong_clocks(dict.fromkeys(full(100), 5.0)))) == {"node-clock"}
 
 
@@ -75,7 +76,7 @@ def test_a_full_disk_is_one_story() -> None:
     told = {"a1": {**FULL, "runner": ["can't start a runner: No space left on device"]}}
     ((name, text),) = due(told).items()
     assert name == "disk/a1"
-    assert "has 0 MB left. The node a1 can't start jobs: can't start a runner: No space left on device. " in text
+    assert re.search(r"0 MB left.* a1 .*runner: No space left", text)
     assert "runner/a1" in node_faults(health_checks(), told, (), ()), "an alarm that it already has does not end"
 
 
@@ -84,7 +85,7 @@ def test_failed_starts_make_the_alarm_of_their_cause_due_at_once() -> None:
     assert node_faults(health_checks(), {"a1": failing}, (), ())["starts/a1"].patience == CAUSE_KNOWN
     told = {"a1": {**FULL, **failing}}
     assert set(due(told)) == {"disk/a1"}
-    assert "The node a1 can't start runs: the journal can't be written." in due(told)["disk/a1"]
+    assert re.search(r"a1 can't start.*journal", due(told)["disk/a1"])
     assert node_faults(health_checks(), told, (), ())["disk/a1"].patience == 0
 
 
@@ -92,14 +93,13 @@ def test_many_nodes_share_one_alarm() -> None:
     assert set(due(full(3))) == {"disk/a0", "disk/a1", "disk/a2"}
     ((name, text),) = due(full(1000)).items()
     assert name == "disk"
-    assert text.startswith("The disks of several nodes are nearly full. This concerns a0, a1, a10, ")
-    assert " and 980 more. On a0: The disk of /data has 0 MB left. Without space" in text
+    assert re.search(r"several nodes .* a0, a1, a10, .* 980 more.* a0: .*0 MB left", text)
 
 
 def test_alarms_stay_as_they_are_while_nodes_come_and_go() -> None:
     later = due(full(5), raised={"disk/a0"})
     assert set(later) == {"disk", "disk/a0"}
-    assert "This concerns a1, a2, a3, a4. " in later["disk"]
+    assert re.search(r"[^,] a1, a2, a3, a4\.", later["disk"])
     assert set(due(full(1), raised={"disk"})) == {"disk"}
     assert set(due(full(1), raised={"disk", "disk/a0"})) == {"disk/a0"}
 

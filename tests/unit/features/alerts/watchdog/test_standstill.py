@@ -133,7 +133,7 @@ async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     assert world.alarm is None
     await world.pass_time(20)
     assert world.alarm is not None
-    assert world.alarm.text == "No job starts: the store can't be read."
+    assert world.alarm.text == DOWN.fault.title
     assert (world.alarm.since, world.alarm.ended) == (10_005 * SECOND, ended + 5 * SECOND)
     revision = world.data.revision
     await world.pass_time(30 * MINUTE)
