@@ -1,4 +1,4 @@
-"""Connects reports to a server."""
+"""Registers the per-execution reports and the output processors with the server."""
 
 from __future__ import annotations
 

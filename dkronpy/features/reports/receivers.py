@@ -1,4 +1,5 @@
-"""Sends reports by mail and web hook."""
+"""Sends the report that Dkron sends for each execution: by mail, to a web hook, and to the monitoring service
+Cronitor."""
 
 from __future__ import annotations
 
@@ -28,31 +29,26 @@ log = logging.getLogger(__name__)
 # ---- Delivers reports to one receiver without letting it hold up anything else.
 
 PLACES: Final = 10
-"""Deliveries at a time."""
 MAX_WAITING: Final = 10_000
-"""Reports that may wait for one receiver, at 5 kB each. Further ones are given up at once."""
+"""This limit applies to each receiver, and a report takes about 5 kB. Further reports are given up at once."""
 TIMEOUT: Final = 30.0
-"""Seconds for one attempt, except by mail, which limits each of its steps."""
 WAITS: Final = (1.0, 5.0, 30.0)
-"""Seconds between attempts."""
 LOG_EVERY: Final = 60.0
-"""Seconds between log lines about reports to the same receiver that were given up."""
 
 Content = TypeVar("Content")
 Answer = TypeVar("Answer")
 
 
 class ReportSender:
-    """The reports for one receiver. `count` is called with `delivered` or `given_up` for each of them."""
+    """Limits and retries the deliveries to one receiver. `count` gets `delivered` or `given_up` for each report."""
 
     def __init__(self, receiver: str, count: Callable[[str], None]) -> None:
         self._receiver = receiver
         self._count = count
-        self._places = asyncio.Semaphore(PLACES)
+        self._slots = asyncio.Semaphore(PLACES)
         self._waiting = 0
         self._unlogged = 0
-        self._logged = float("-inf")
-        """When (on the loop's clock) the last line was logged."""
+        self._last_logged_at = float("-inf")
 
     async def deliver(
         self,
@@ -61,8 +57,8 @@ class ReportSender:
         send: Callable[[Content], Awaitable[Answer]],
         timeout: float | None = TIMEOUT,
     ) -> Answer | None:
-        """Load what there is to send, and send it. Repeat that a few times if `send` raises NotSent or takes too long.
-        Return its answer, or None if the report was given up."""
+        """Load a report and send it, with a few retries if `send` raises DeliveryError or takes too long. Return the
+        result of `send`, or None if the report was given up."""
         if self._waiting >= MAX_WAITING:
             self._give_up(execution, f"{MAX_WAITING} others are waiting")
             return None
@@ -70,11 +66,12 @@ class ReportSender:
         try:
             for wait in (0.0, *WAITS):
                 await asyncio.sleep(wait)
-                async with self._places:
+                async with self._slots:
                     try:
+                        # Loading only now keeps the output of waiting reports out of memory.
                         content = await load()
                         async with asyncio.timeout(timeout):
-                            answer = await send(content)
+                            result = await send(content)
                     except Undeliverable as error:
                         reason = str(error)
                         break
@@ -87,17 +84,17 @@ class ReportSender:
                         reason = f"unexpected {type(error).__name__}"
                     else:
                         self._count("delivered")
-                        return answer
+                        return result
             self._give_up(execution, reason)
             return None
         finally:
             self._waiting -= 1
 
     def _give_up(self, execution: Execution, reason: str) -> None:
-        """Count a report that was given up, and log it unless that happened a short time ago."""
+        """Count a report that was given up, and log it unless another report was logged recently."""
         self._count("given_up")
         now = asyncio.get_running_loop().time()
-        if now < self._logged + LOG_EVERY:
+        if now < self._last_logged_at + LOG_EVERY:
             self._unlogged += 1
             return
         others = f" (and {self._unlogged} others before)" if self._unlogged else ""
@@ -108,7 +105,7 @@ class ReportSender:
             reason,
             extra={"job": execution.job, "execution": execution.id},
         )
-        self._logged, self._unlogged = now, 0
+        self._last_logged_at, self._unlogged = now, 0
 
 
 # ---- Writes the mail about an execution, with Dkron's subject and text.
@@ -121,7 +118,7 @@ def mail_id(report: Report) -> str:
 
 
 def compose(report: Report, settings: Settings, sender: str, receivers: Sequence[str]) -> EmailMessage:
-    """Return the mail. Raises NotSent if an address is invalid."""
+    """Return the mail. Raises DeliveryError if an address is invalid."""
     execution = report.execution
     result = "Success" if execution.success else "Failed"
     subject = f"{settings.mail_subject_prefix}{result} {execution.job} execution report"
@@ -133,37 +130,32 @@ def compose(report: Report, settings: Settings, sender: str, receivers: Sequence
 
 # ---- Writes the payload of a web hook. Values are escaped as the payload needs it, so that they stay text.
 
-_FORM: Final = "application/x-www-form-urlencoded"
-_JSON: Final = "application/json"
-_SLACK: Final = "hooks.slack.com"
-_BEGINS_JSON: Final = r"\s*(\{(?!\{)|\[)"
+_FORM_TYPE: Final = "application/x-www-form-urlencoded"
+_JSON_TYPE: Final = "application/json"
+_SLACK_HOST: Final = "hooks.slack.com"
+_JSON_START_PATTERN: Final = r"\s*(\{(?!\{)|\[)"
 
 
 def render(template: str, headers: Mapping[str, str], url: str, report: Report) -> tuple[bytes, Mapping[str, str]]:
-    """Return the body and the headers. Without a Content-Type, JSON and Slack's forms (`payload={…}`) get theirs."""
-    given = next((value for name, value in headers.items() if name.lower() == "content-type"), "").lower()
-    form = _FORM in given or (not given and template.startswith("payload="))
-    has_json = "json" in given or re.search(f"={_BEGINS_JSON}" if form else rf"\A{_BEGINS_JSON}", template) is not None
-    steps = [for_slack] * (urlsplit(url).hostname == _SLACK) + [without_mentions]
-    steps += [_in_json] * has_json + [_in_form] * form
-    if not given and (form or has_json):
-        headers = {**headers, "Content-Type": _FORM if form else _JSON}
+    """Return the body and headers. A missing Content-Type is added for JSON and for Slack's forms (`payload={…}`)."""
+    content_type = next((value for name, value in headers.items() if name.lower() == "content-type"), "").lower()
+    is_form = _FORM_TYPE in content_type or (not content_type and template.startswith("payload="))
+    has_json = (
+        "json" in content_type
+        or re.search(f"={_JSON_START_PATTERN}" if is_form else rf"\A{_JSON_START_PATTERN}", template) is not None
+    )
+    if not content_type and (is_form or has_json):
+        headers = {**headers, "Content-Type": _FORM_TYPE if is_form else _JSON_TYPE}
 
-    def escaped(value: str) -> str:
-        for step in steps:
-            value = step(value)
-        return value
+    def escape(value: str) -> str:
+        if urlsplit(url).hostname == _SLACK_HOST:
+            value = for_slack(value)
+        value = without_mentions(value)
+        if has_json:
+            value = json.dumps(value, ensure_ascii=False)[1:-1]  # the template has the quotes
+        return quote(value, safe=" ") if is_form else value
 
-    return parse(template).render(report.value, escaped).encode(), headers
-
-
-def _in_json(value: str) -> str:
-    """Return the value as it stands between the quotes of a JSON text."""
-    return json.dumps(value, ensure_ascii=False)[1:-1]
-
-
-def _in_form(value: str) -> str:
-    return quote(value, safe=" ")
+    return parse(template).render(report.value, escape).encode(), headers
 
 
 # ---- Sends reports to the receivers in the server's settings: the job's owner by mail, a web hook, and Cronitor.
@@ -171,8 +163,7 @@ def _in_form(value: str) -> str:
 MAIL: Final = "mail"
 WEB_HOOK: Final = "webhook"
 CRONITOR: Final = "cronitor"
-_MESSAGE: Final = 300
-"""The most characters of a message to Cronitor."""
+_MAX_CRONITOR_MESSAGE_CHARS: Final = 300
 
 
 def told_at_start(settings: Settings) -> Iterator[str]:
@@ -184,8 +175,8 @@ def told_at_start(settings: Settings) -> Iterator[str]:
 
 
 def told_at_end(settings: Settings, job: Job) -> Iterator[str]:
-    """Yield the receivers of a report on an execution that has ended. A job that says itself who is told gets no such
-    mail, and the probe of a drill gets no report."""
+    """Yield the receivers of a report on an execution that has ended. A job with its own `notify.to` gets no report
+    mail, and the test job of a failover drill (`PROBE`) gets no report at all."""
     if job.name == PROBE:
         return
     if settings.mail_host and job.owner_email and job.notify.to is None:
@@ -196,34 +187,27 @@ def told_at_end(settings: Settings, job: Job) -> Iterator[str]:
         yield CRONITOR
 
 
-class Receivers:
-    """Sends reports, and remembers which of several mail addresses have received theirs."""
-
-    def __init__(self) -> None:
-        self._mailer = Mailer()
-
-    async def send(self, receiver: str, report: Report, job: Job, settings: Settings) -> None:
-        """Report to one receiver that an execution has started or ended. Do nothing if the settings no longer name the
-        receiver. Raises NotSent."""
-        ended = report.execution.state.final
-        if receiver not in (told_at_end(settings, job) if ended else told_at_start(settings)):
-            return
-        if receiver == MAIL:
-            receivers = addresses(job.owner_email)
-            mail = compose(report, settings, sender_of(None, settings), receivers)
-            await self._mailer.send(mail_id(report), mail, server_of(None, settings), receivers, settings)
-        elif receiver == CRONITOR:
-            url = _cronitor_url(settings.cronitor_endpoint, report)
-            await request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
-        elif ended:
-            hook = settings.webhook_endpoint, settings.webhook_payload, settings.webhook_headers
-            await _call("webhook-endpoint", *hook, report)
-        else:
-            hook = settings.pre_webhook_endpoint, settings.pre_webhook_payload, settings.pre_webhook_headers
-            await _call("pre-webhook-endpoint", *hook, report)
+async def send_report(receiver: str, report: Report, job: Job, settings: Settings, mailer: Mailer) -> None:
+    """Send a report to one receiver, unless the settings no longer name the receiver. Raises DeliveryError."""
+    ended = report.execution.state.final
+    if receiver not in (told_at_end(settings, job) if ended else told_at_start(settings)):
+        return
+    if receiver == MAIL:
+        receivers = addresses(job.owner_email)
+        mail = compose(report, settings, sender_of(None, settings), receivers)
+        await mailer.send(mail_id(report), mail, server_of(None, settings), receivers, settings)
+    elif receiver == CRONITOR:
+        url = _cronitor_url(settings.cronitor_endpoint, report)
+        await request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])
+    elif ended:
+        hook = settings.webhook_endpoint, settings.webhook_payload, settings.webhook_headers
+        await _call_webhook("webhook-endpoint", *hook, report)
+    else:
+        hook = settings.pre_webhook_endpoint, settings.pre_webhook_payload, settings.pre_webhook_headers
+        await _call_webhook("pre-webhook-endpoint", *hook, report)
 
 
-async def _call(setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: Report) -> None:
+async def _call_webhook(setting: str, url: str, payload: str, given: Sequence[tuple[str, str]], report: Report) -> None:
     body, headers = render(payload, dict(given), url, report)
     await request("POST", url, body, setting, headers=headers, secrets=[url, *headers.values()])
 
@@ -240,7 +224,7 @@ def _cronitor_url(endpoint: str, report: Report) -> str:
     node = execution.retry_of or execution.node
     query = {
         "host": execution.node,
-        "message": message[:_MESSAGE],
+        "message": message[:_MAX_CRONITOR_MESSAGE_CHARS],
         "series": f"{execution.group}-{node}",
         "state": state,
     }

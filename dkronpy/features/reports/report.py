@@ -1,4 +1,4 @@
-"""What a report says about an execution, in the words of Dkron's templates."""
+"""Provides the values for Dkron's mail and web hook templates, such as `{{.JobName}}`, about one execution."""
 
 from __future__ import annotations
 
@@ -10,13 +10,10 @@ from dkronpy.cluster.config.go_template import GoTime
 from dkronpy.core.model.runs.execution import Execution
 
 MAX_LISTED: Final = 100
-"""Executions of the run that the text of a report lists."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """A report on one execution."""
-
     execution: Execution
     output: str = ""
     group: Sequence[Execution] = ()
@@ -39,7 +36,7 @@ class Report:
             case "FinishedAt":
                 return GoTime(execution.finished)
             case "Success":
-                return _success(execution)
+                return _format_success(execution)
             case "NodeName":
                 return execution.node
             case "Output":
@@ -62,18 +59,18 @@ class Report:
             f"Reporting node: {self.node}",
             f"Start time: {GoTime(execution.started)}",
             f"End time: {GoTime(execution.finished)}",
-            f"Success: {_success(execution)}",
+            f"Success: {_format_success(execution)}",
             f"Node: {execution.node}",
             f"Output: {self._output()}",
             f"Execution group: {execution.group}",
         ]
         for one in self.group[:MAX_LISTED]:
             times = f"[Start]: {GoTime(one.started)} [End]: {GoTime(one.finished)}"
-            lines.append(f"\t[Node]: {one.node} {times} [Success]: {_success(one)}")
+            lines.append(f"\t[Node]: {one.node} {times} [Success]: {_format_success(one)}")
         if len(self.group) > MAX_LISTED:
             lines.append(f"\tand {len(self.group) - MAX_LISTED} more")
         return "\n".join([*lines, ""])
 
 
-def _success(execution: Execution) -> str:
+def _format_success(execution: Execution) -> str:
     return "true" if execution.success else "false"

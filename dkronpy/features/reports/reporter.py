@@ -1,7 +1,7 @@
-"""Reports on every execution while this server leads.
+"""Runs the output processors and sends a report (mail, web hook) for every execution, while this server is the leader.
 
-The history has the execution before it is reported. Its run stays in the store until all its reports were delivered or
-given up. So the next leader repeats those that may be missing."""
+An execution is reported after the run history has stored it. Its run stays in the store until all reports were
+delivered or given up, so the next leader repeats any report that may be missing."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -22,8 +23,16 @@ from dkronpy.core.model.nodes.order import Key, Started
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.run import Run
+from dkronpy.features.alerts.messages.mail import Mailer
 from dkronpy.features.reports.processors.running import Processors
-from dkronpy.features.reports.receivers import MAIL, TIMEOUT, Receivers, ReportSender, told_at_end, told_at_start
+from dkronpy.features.reports.receivers import (
+    MAIL,
+    TIMEOUT,
+    ReportSender,
+    send_report,
+    told_at_end,
+    told_at_start,
+)
 from dkronpy.features.reports.report import Report
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
@@ -31,45 +40,38 @@ from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
 log = logging.getLogger(__name__)
 
 OUTPUT: Final = 256_000
-"""The last bytes of an output that are reported, as in Dkron."""
+"""A report contains this much of the end of the output, as in Dkron."""
 OUTPUT_WAIT: Final = 60.0
 """Seconds to wait for more of an output that its node is still sending."""
 START_WAIT: Final = 5.0
-"""Seconds for which the report of an end waits for that of the start. Receivers expect them in this order."""
+"""An end report waits this long for the execution's start report, because receivers expect that order."""
 HISTORY_RETRY: Final = 1.0
 
 _Work = Callable[[], Coroutine[None, None, None]]
 
 
+@dataclass(eq=False, repr=False)
 class Reporter(TermTask):
-    """Reports on the executions of one term of the leader.
+    """Sends the reports during one term of the leader. When an execution's reports are done, it puts the execution into
+    the scheduler state's inbox and wakes the leader, which can then remove the run from the store."""
 
-    Executions whose reports were all delivered or given up go into the board's inbox, and `wake` is called. `count` is
-    called with each report's receiver and `delivered` or `given_up`."""
+    _board: Board
+    _history: History
+    _feed: OutputFeed
+    _settings: Callable[[], Settings]
+    _wake: Callable[[], None]
+    _count: Callable[[str, str], None]
+    """Counts a report in the metrics, given its receiver and `delivered` or `given_up`."""
 
-    def __init__(
-        self,
-        board: Board,
-        history: History,
-        feed: OutputFeed,
-        settings: Callable[[], Settings],
-        wake: Callable[[], None],
-        count: Callable[[str, str], None],
-    ) -> None:
-        self._board = board
-        self._history = history
-        self._feed = feed
-        self._settings = settings
-        self._processors = Processors(history, settings, self._sender, self._needs_output)
-        self._wake = wake
-        self._count = count
-        self._receivers = Receivers()
+    def __post_init__(self) -> None:
+        self._processors = Processors(self._history, self._settings, self._sender, self._needs_output)
+        self._mailer = Mailer()
         self._senders: dict[str, ReportSender] = {}
         self._queue: asyncio.Queue[tuple[Key | None, _Work]] = asyncio.Queue()
-        """What to do, with the key of the execution if that is to report its start."""
+        """The reports to send. A start report comes with the key of its execution."""
         self._starts: dict[Key, asyncio.Task[None]] = {}
         """Reports of starts that are being sent."""
-        self._open: dict[Key, Execution] = {}
+        self._in_progress: dict[Key, Execution] = {}
         """Ended executions whose reports are being sent."""
 
     @classmethod
@@ -90,15 +92,15 @@ class Reporter(TermTask):
         execution = self._board.execution(message.key)
         job = None if execution is None else self._board.job_of(execution)
         if execution is not None and job is not None:
-            begun = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
-            self._queue.put_nowait((message.key, partial(self._report_start, begun, job, settings)))
+            running = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
+            self._queue.put_nowait((message.key, partial(self._report_start, running, job, settings)))
 
     def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
-        """Report on ended executions that the history holds. Return those that need no report."""
+        """Report on ended executions that the history has stored. Return the executions that need no report."""
         settings = self._settings()
-        return [execution for execution in executions if not self._begin(execution, settings)]
+        return [execution for execution in executions if not self._queue_end_report(execution, settings)]
 
-    def _begin(self, execution: Execution, settings: Settings) -> bool:
+    def _queue_end_report(self, execution: Execution, settings: Settings) -> bool:
         """Begin to report on an execution. Return false if there is nothing to report, or if that has been done."""
         run = self._board.runs.get((execution.job, execution.group))
         job = self._board.job_of(execution)
@@ -106,19 +108,21 @@ class Reporter(TermTask):
             return False
         if self._board.from_backup(execution.fire) or execution.recalled:
             return False
-        told = tuple(told_at_end(settings, job))
-        if told and run.retried(execution):
-            told = ()
-        if not job.processors and not told:
+        receivers = tuple(told_at_end(settings, job))
+        # Only the last attempt is reported, but the processors run for every attempt.
+        if receivers and run.retried(execution):
+            receivers = ()
+        if not job.processors and not receivers:
             return False
-        old = self._open.get(execution.key)
-        self._open[execution.key] = execution
+        old = self._in_progress.get(execution.key)
+        self._in_progress[execution.key] = execution
+        # The history may store an execution again. That only needs a new report if the result has changed.
         if old is None or old.outline != execution.outline:
-            self._queue.put_nowait((None, partial(self._report_end, execution, job, run, told)))
+            self._queue.put_nowait((None, partial(self._report_end, execution, job, run, receivers)))
         return True
 
     def _needs_output(self, key: Key) -> bool:
-        """Whether an execution's processors have yet to run."""
+        """Return whether an execution's processors have yet to run."""
         execution = self._board.execution(key)
         job = None if execution is None else self._board.job_of(execution)
         return job is not None and bool(job.processors) and key not in self._board.runs[key[:2]].reports_sent
@@ -142,46 +146,46 @@ class Reporter(TermTask):
 
         await self._send(told_at_start(settings), execution, job, load)
 
-    async def _report_end(self, execution: Execution, job: Job, run: Run, told: Sequence[str]) -> None:
+    async def _report_end(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
         try:
-            await self._process(execution, job, run, told)
+            await self._process(execution, job, run, receivers)
         except Exception:  # the leader must go on
             log.exception("a report failed", extra={"job": job.name, "execution": execution.id})
-        newest = self._open.get(execution.key, execution)
+        newest = self._in_progress.get(execution.key, execution)
         if newest.outline == execution.outline:  # the same result, perhaps with details that came later
-            self._open.pop(execution.key, None)
+            self._in_progress.pop(execution.key, None)
             execution = newest
         self._board.inbox.reports_sent.add(execution.key)
         self._board.inbox.stored.append(execution)
         self._wake()
 
-    async def _process(self, execution: Execution, job: Job, run: Run, told: Sequence[str]) -> None:
-        """Run the processors, then tell all receivers."""
+    async def _process(self, execution: Execution, job: Job, run: Run, receivers: Sequence[str]) -> None:
+        """Run the processors, then report to all receivers."""
         await self._await_output(execution)
-        if job.processors and not await self._output_replaced(execution):
+        if job.processors and not await self._is_output_replaced(execution):
             await self._processors.run(job, execution)
 
         async def load_report() -> Report:
-            output = (await self._read(execution, OUTPUT)).data
+            output = (await self._read_tail(execution, OUTPUT)).data
             group = [other for other in run.executions.values() if other.state.final]
             return Report(execution, output.decode("utf-8", "replace"), group, self._settings().node_name)
 
         if (start := self._starts.get(execution.key)) is not None:
             await asyncio.wait([start], timeout=START_WAIT)
             start.cancel()
-        await self._send(told, execution, job, load_report)
+        await self._send(receivers, execution, job, load_report)
 
     async def _send(
-        self, told: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[Report]]
+        self, receivers: Iterable[str], execution: Execution, job: Job, load: Callable[[], Awaitable[Report]]
     ) -> None:
         async def send(receiver: str, report: Report) -> None:
-            await self._receivers.send(receiver, report, job, self._settings())
+            await send_report(receiver, report, job, self._settings(), self._mailer)
 
         async def deliver(receiver: str) -> None:
-            timeout = None if receiver == MAIL else TIMEOUT
+            timeout = None if receiver == MAIL else TIMEOUT  # SMTP has its own timeouts
             await self._sender(receiver).deliver(execution, load, partial(send, receiver), timeout)
 
-        await asyncio.gather(*map(deliver, told))
+        await asyncio.gather(*map(deliver, receivers))
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:
@@ -195,16 +199,16 @@ class Reporter(TermTask):
         if not execution.output_size:
             return
         with suppress(TimeoutError), self._feed.follow(execution.key) as grown:
-            while execution.output_size > (await self._read(execution, 1)).size:
+            while execution.output_size > (await self._read_tail(execution, 1)).size:
                 async with asyncio.timeout(OUTPUT_WAIT):
                     await grown.wait()
                 grown.clear()
 
-    async def _output_replaced(self, execution: Execution) -> bool:
-        """Whether an earlier leader has run the processors, and they keep the output."""
-        return (await self._read(execution, 1)).start >= execution.output_size > 0
+    async def _is_output_replaced(self, execution: Execution) -> bool:
+        """Return whether an earlier leader has already run the processors, and replaced the output with their note."""
+        return (await self._read_tail(execution, 1)).start >= execution.output_size > 0
 
-    async def _read(self, execution: Execution, size: int) -> StoredOutput:
+    async def _read_tail(self, execution: Execution, size: int) -> StoredOutput:
         """Return the end of the output, once the history can be read."""
         while True:
             try:

@@ -1,1 +1,2 @@
-"""What happens to the output of each execution, as the job's `processors` say. They run on the leader."""
+"""The output processors, which forward each execution's output as the job's `processors` say. They run on the
+leader."""

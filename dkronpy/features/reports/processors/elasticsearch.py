@@ -1,4 +1,4 @@
-"""Stores an execution with its output as a document in Elasticsearch."""
+"""The output processor that stores an execution with its output as a document in Elasticsearch."""
 
 from __future__ import annotations
 
@@ -20,30 +20,31 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     url: str = "http://localhost:9200"
     index: str = "dkron_logs"
     index_date_format: str = ""
-    """A layout of Go, such as 2006-01-02. The date of the execution in this form follows the index's name."""
+    """A Go time layout, such as 2006-01-02. The execution's date is appended to the index name in this form."""
     username: str = ""
     password: str = ""
 
 
 async def store_document(options: Elasticsearch, result: Result) -> str:
-    """Return what replaces the output. Repeating it changes nothing. Raises NotSent and HistoryError."""
+    """Store the document, and return a note that replaces the output. Raises DeliveryError and HistoryError."""
     execution = result.execution
-    cluster = await entry("elasticsearch", options.config, Cluster) if options.config else None
+    config = await entry("elasticsearch", options.config, Cluster) if options.config else None
     urls, index, login = options.urls, options.index, None
-    if cluster is not None:
-        date = GoTime(execution.finished or execution.group).format(cluster.index_date_format)
+    if config is not None:
+        date = GoTime(execution.finished or execution.group).format(config.index_date_format)
         try:
-            urls, index = read_urls(cluster.url), check_index(f"{cluster.index}-{date}" if date else cluster.index)
+            urls, index = read_urls(config.url), check_index(f"{config.index}-{date}" if date else config.index)
         except ValueError as error:
             raise NotSent(f"dkron-processor-elasticsearch.yml: {options.config}: {error}") from None
-        login = (cluster.username, cluster.password) if cluster.username else None
+        login = (config.username, config.password) if config.username else None
+    # The fixed id makes a retry overwrite the document instead of adding another.
     path = f"/{quote(index)}/_doc/{quote(f'{execution.job}-{execution.id}', safe='')}"
     for number, url in enumerate(urls, 1):
         parts = urlsplit(url)
         where = f"Elasticsearch at {parts.netloc.rpartition('@')[2]}"
         secrets = [secret for secret in (parts.password, login and login[1]) if secret]
         try:
-            await send("PUT", url + path, _document(result), where, login=login, secrets=secrets)
+            await send("PUT", url + path, _stream_document(result), where, login=login, secrets=secrets)
             break
         except Unreachable:
             if number == len(urls):
@@ -51,8 +52,8 @@ async def store_document(options: Elasticsearch, result: Result) -> str:
     return "Output in Elasticsearch"
 
 
-async def _document(result: Result) -> AsyncGenerator[bytes]:
-    """Yield the document in JSON."""
+async def _stream_document(result: Result) -> AsyncGenerator[bytes]:
+    """Yield the JSON document in pieces, so that a long output never has to fit into memory."""
     execution = result.execution
     times = {"started_at": execution.started, "finished_at": execution.finished}
     fields = {

@@ -1,4 +1,4 @@
-"""Sends a mail about an execution."""
+"""The output processor that sends a mail about an execution."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ class Provider(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_field
 
 
 async def send_mail(options: Email, result: Result, mailer: Mailer) -> None:
-    """Raises NotSent and HistoryError."""
+    """Raises DeliveryError and HistoryError."""
     provider = await entry("email", options.provider, Provider) if options.provider else None
-    server = server_of(None, result.settings) if provider is None else _server(provider)
+    server = server_of(None, result.settings) if provider is None else _to_mail_server(provider)
     sender = provider.sender if provider is not None and provider.sender else sender_of(None, result.settings)
     message = await message_about(result)
     if provider is not None:
         message = msgspec.structs.replace(message, subject=f"{provider.subject_prefix}{message.subject}")
     execution = result.execution
     now = execution.finished or execution.group
-    # Mails about a job form a thread, together with its notifications.
+    # This placeholder notification puts the mail into the same thread as the job's alert mails.
     subject = Subject(execution.job, Outage(Problem.FAILED, since=now, due=now))
     id = f"{execution.job}-{execution.id}"
     mail = compose(id, Notification("", now, (subject,)), message, sender, options.emails, now)
     await mailer.send(id, mail, server, options.emails, result.settings)
 
 
-def _server(provider: Provider) -> MailServer:
+def _to_mail_server(provider: Provider) -> MailServer:
     port = provider.port or (587 if provider.username else 25)
     file = "in dkron-processor-email.yml"
     login = provider.username, provider.password, f"host and port {file}", f"username and password {file}"

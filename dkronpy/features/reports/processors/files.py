@@ -1,4 +1,4 @@
-"""Writes output to a file on the server."""
+"""The output processor that writes an execution's output to a file on the leader."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ from dkronpy.util.threads import Threads
 
 
 async def write_to_file(options: Files, result: Result) -> str:
-    """Return the file's path, which replaces the output. The file appears once it is complete and durable. Raises
-    NotSent and HistoryError."""
+    """Write the file and return its path, which replaces the output in the run history. The file only appears once it
+    is complete and durable. Raises DeliveryError and HistoryError."""
     path = Path(options.log_dir, file_name(result.execution))
     draft = path.with_name(f".{uuid.uuid4().hex}.tmp")
-    thread = Threads(f"the directory {path.parent}")  # a single one: the draft is removed after any step that hangs
+    # A single thread keeps the steps in order, so the draft is removed last even if an earlier step hangs.
+    thread = Threads(f"the directory {path.parent}")
     try:
         await thread.run(_create, draft)
         async for piece in result.output():
@@ -59,5 +60,5 @@ def _publish(draft: Path, path: Path) -> None:
 
 
 def _remove(draft: Path) -> None:
-    with suppress(OSError):  # it is published, or an earlier step has failed for the same reason
+    with suppress(OSError):  # the draft was renamed, or an earlier step has failed for the same reason
         draft.unlink()

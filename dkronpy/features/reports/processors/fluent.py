@@ -1,4 +1,4 @@
-"""Sends output to Fluentd or Fluent Bit by the forward protocol, and waits for the acknowledgement.
+"""The output processor that sends an execution's output to Fluentd or Fluent Bit, by the forward protocol.
 
 https://github.com/fluent/fluentd/wiki/Forward-Protocol-Specification-v1"""
 
@@ -8,7 +8,6 @@ import asyncio
 import os
 import struct
 import uuid
-from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -21,18 +20,17 @@ from dkronpy.util.net.hosts import join_host_port
 
 PORT: Final = 24224
 TIMEOUT: Final = 30.0
-"""Seconds to connect, or until a record is acknowledged."""
-_LONGEST: Final = 1 << 20
-"""Characters in one record. Fluent Bit rejects records of more than 6 MB."""
-_ANSWER: Final = 4096
-"""The most bytes of an acknowledgement."""
-_EVENT_TIME: Final = 0
+"""This limit applies to connecting, and to the acknowledgement of each record."""
+_MAX_RECORD_CHARS: Final = 1 << 20
+"""Fluent Bit rejects records of more than 6 MB."""
+_MAX_ACK_BYTES: Final = 4096
+_EVENT_TIME_EXT_TYPE: Final = 0
 """The type of msgpack extension that stands for a time."""
 
 
-async def send_to_fluent(result: Result, environ: Mapping[str, str] = os.environ) -> str:
-    """Return what replaces the output. Raises NotSent."""
-    host, port = environ.get("FLUENTBIT_HOST", ""), environ.get("FLUENTBIT_PORT", "") or str(PORT)
+async def send_to_fluent(result: Result) -> str:
+    """Send the output, and return a note that replaces it in the run history. Raises DeliveryError."""
+    host, port = os.environ.get("FLUENTBIT_HOST", ""), os.environ.get("FLUENTBIT_PORT", "") or str(PORT)
     if not host or not port.isdecimal():
         raise NotSent("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
     where = f"Fluentd at {join_host_port(host, port)}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"
@@ -40,9 +38,9 @@ async def send_to_fluent(result: Result, environ: Mapping[str, str] = os.environ
         async with asyncio.timeout(TIMEOUT):
             reader, writer = await asyncio.open_connection(host, int(port))
         try:
-            async for text in result.text(_LONGEST):
+            async for text in result.text(_MAX_RECORD_CHARS):
                 async with asyncio.timeout(TIMEOUT):
-                    await _send(reader, writer, environ.get("FLUENTBIT_TAG", "") or "dkron", result.execution, text)
+                    await _send(reader, writer, os.environ.get("FLUENTBIT_TAG", "") or "dkron", result.execution, text)
         finally:
             writer.close()
     except TimeoutError:
@@ -57,7 +55,7 @@ async def _send(
 ) -> None:
     """Send a record, and wait until it is acknowledged. Raises OSError and msgspec.DecodeError."""
     seconds, ns = divmod(execution.finished or execution.group, SECOND)
-    time = msgspec.msgpack.Ext(_EVENT_TIME, struct.pack(">II", seconds, ns))
+    time = msgspec.msgpack.Ext(_EVENT_TIME_EXT_TYPE, struct.pack(">II", seconds, ns))
     record = {
         "host": execution.node,
         "job_name": execution.job,
@@ -68,11 +66,11 @@ async def _send(
     chunk = uuid.uuid4().hex
     writer.write(msgspec.msgpack.encode([tag, [[time, record]], {"chunk": chunk, "size": 1}]))
     await writer.drain()
-    answer = b""
-    while not answer.endswith(chunk.encode()):
-        data = await reader.read(_ANSWER)
-        answer += data
-        if not data or len(answer) > _ANSWER:
+    response = b""
+    while not response.endswith(chunk.encode()):
+        data = await reader.read(_MAX_ACK_BYTES)
+        response += data
+        if not data or len(response) > _MAX_ACK_BYTES:
             raise ConnectionError("it closed the connection or answered something else than an acknowledgement")
-    if msgspec.msgpack.decode(answer, type=dict[str, str]).get("ack") != chunk:
+    if msgspec.msgpack.decode(response, type=dict[str, str]).get("ack") != chunk:
         raise ConnectionError("it acknowledged another record")

@@ -1,4 +1,4 @@
-"""Writes output to the server's log, a line at a time."""
+"""The output processor that writes an execution's output to the leader's log, line by line."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ log = logging.getLogger(__name__)
 
 
 async def write_to_log(result: Result) -> str:
-    """Return what replaces the output. Raises NotSent."""
+    """Log the output, and return a note that replaces it in the run history. Raises DeliveryError."""
     level = logging.INFO if result.execution.success else logging.WARNING
     if not log.isEnabledFor(level):
         raise NotSent("the log doesn't show it: set log-level to info on every server")

@@ -1,4 +1,5 @@
-"""What processors share: long outputs, the result, its message, and their entries."""
+"""Provides what the output processors share: access to an execution's whole output, a message about the execution, and
+their configuration files. Processors forward a job's output to files and other services."""
 
 from __future__ import annotations
 
@@ -32,19 +33,18 @@ from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 
-# ---- Keeps outputs for the processors that are longer than the history keeps them.
+PIECE: Final = 1 << 18
 
-_PIECE = 1 << 18
-"""Bytes to copy at a time."""
+# ---- The run history only keeps the end of a long output, but the processors need all of it.
 
 
 class _LongOutput:
-    """One output, in a file without a name: it disappears with this process."""
+    """One output in an unnamed temporary file, which disappears with this process."""
 
     def __init__(self, directory: Path) -> None:
         self.file: BinaryIO = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115 -- closed by `forget`
         self.parts: list[tuple[int, int]] = []
-        """Where bytes are (begin, end), in order. Usually there is one part."""
+        """The byte ranges (begin, end) that were written, in order. There are several only if the output has gaps."""
 
     def write(self, offset: int, data: bytes) -> None:
         os.pwrite(self.file.fileno(), data, offset)
@@ -69,79 +69,75 @@ def _key(chunk: OutputChunk) -> Key:
 
 
 class LongOutputs:
-    """Uses files in `directory`. `wanted` returns whether an execution's processors have yet to run."""
+    """Buffers long outputs in `directory`. `is_needed` returns whether an execution's processors have yet to run."""
 
-    def __init__(self, history: History, directory: Path, wanted: Callable[[Key], bool]) -> None:
+    def __init__(self, history: History, directory: Path, is_needed: Callable[[Key], bool]) -> None:
         self._history = history
         self._directory = directory
-        self._wanted = wanted
-        self._held: dict[Key, _LongOutput] = {}
+        self._is_needed = is_needed
+        self._buffers: dict[Key, _LongOutput] = {}
         self._lost: set[Key] = set()
-        """Outputs for which there was no room."""
+        """The outputs that could not be buffered, for example because the disk was full."""
 
     async def keep(self, chunks: Sequence[OutputChunk]) -> None:
-        """Keep those outputs that would lose their beginning when the history writes these chunks. Raises
-        HistoryError."""
+        """Buffer each output whose beginning the history will drop when it writes `chunks`. Raises HistoryError."""
         limit = self._history.output_limit
         keys = {_key(chunk) for chunk in chunks if chunk.offset + len(chunk.data) > limit(chunk.job)}
         long = {
-            key: [chunk for chunk in chunks if _key(chunk) == key] for key in keys - self._lost if self._wanted(key)
+            key: [chunk for chunk in chunks if _key(chunk) == key] for key in keys - self._lost if self._is_needed(key)
         }
         for key, added in long.items():
             try:
-                held = self._held.get(key) or await self._begin(key, added[0].offset)
+                buffer = self._buffers.get(key) or await self._start_buffer(key, added[0].offset)
                 for chunk in added:
-                    await asyncio.to_thread(held.write, chunk.offset, chunk.data)
+                    await asyncio.to_thread(buffer.write, chunk.offset, chunk.data)
             except OSError as error:
                 log.warning("the processors only get the end of a long output: %s", error, extra={"job": key[0]})
                 self.forget(key)
                 self._lost.add(key)
 
-    async def _begin(self, key: Key, end: int) -> _LongOutput:
+    async def _start_buffer(self, key: Key, end: int) -> _LongOutput:
         """Copy what the history has of an output up to `end`. Raises OSError and HistoryError."""
-        for other in [other for other in self._held if not self._wanted(other)]:
+        for other in [other for other in self._buffers if not self._is_needed(other)]:
             self.forget(other)  # its job was deleted
-        held = _LongOutput(self._directory)
-        place = 0
+        buffer = _LongOutput(self._directory)
+        position = 0
         try:
-            while place < end and (piece := await self._history.output(*key, offset=place, limit=_PIECE)).data:
-                await asyncio.to_thread(held.write, piece.start, piece.data)
-                place = piece.start + len(piece.data)
+            while position < end and (piece := await self._history.output(*key, offset=position, limit=PIECE)).data:
+                await asyncio.to_thread(buffer.write, piece.start, piece.data)
+                position = piece.start + len(piece.data)
         except BaseException:
-            held.file.close()
+            buffer.file.close()
             raise
-        self._held[key] = held
-        return held
+        self._buffers[key] = buffer
+        return buffer
 
     async def read(self, key: Key, offset: int, limit: int) -> StoredOutput:
         """Return a part of an output, as `History.output` does. Raises HistoryError."""
-        if key in self._held:
-            return await asyncio.to_thread(self._held[key].read, offset, limit)
+        if key in self._buffers:
+            return await asyncio.to_thread(self._buffers[key].read, offset, limit)
         return await self._history.output(*key, offset=offset, limit=limit)
 
     def forget(self, key: Key) -> None:
         """Delete an output that the processors no longer need."""
         self._lost.discard(key)
-        if (held := self._held.pop(key, None)) is not None:
-            held.file.close()
+        if (buffer := self._buffers.pop(key, None)) is not None:
+            buffer.file.close()
 
     def close(self) -> None:
-        """Delete all outputs."""
-        for key in list(self._held):
+        for key in list(self._buffers):
             self.forget(key)
 
 
 # ---- What a processor gets: the execution, its job and its output, which is read in pieces.
 
-PIECE: Final = 1 << 18
-"""Bytes of output in memory at a time."""
 TURN: Final = 2000
-"""Characters that a processor may handle line by line before the leader's other work gets a turn."""
+"""A processor that works line by line yields to the event loop after this many characters."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of an execution. `settings` are the server's."""
+    """A finished execution, with access to its output and to the server's settings."""
 
     job: Job
     execution: Execution
@@ -151,62 +147,60 @@ class Result:
 
     @property
     def fields(self) -> Mapping[str, str]:
-        """The fields of log lines about it."""
         return {"job": self.execution.job, "execution": self.execution.id}
 
     async def output(self) -> AsyncGenerator[bytes]:
         """Yield the output from its beginning. Where bytes are missing, a line says how many. Raises HistoryError."""
-        place, size = 0, 1
-        while place < size:
-            held = await self.long_outputs.read(self.execution.key, place, PIECE)
-            if held.start > place:
-                yield _gap(held.start - place)
-            if held.data:
-                yield held.data
-            place, size = held.start + len(held.data), held.size
-        if place < self.execution.output_size:
-            yield _gap(self.execution.output_size - place)
+        position, size = 0, 1
+        while position < size:
+            chunk = await self.long_outputs.read(self.execution.key, position, PIECE)
+            if chunk.start > position:
+                yield _gap_note(chunk.start - position)
+            if chunk.data:
+                yield chunk.data
+            position, size = chunk.start + len(chunk.data), chunk.size
+        if position < self.execution.output_size:
+            yield _gap_note(self.execution.output_size - position)
 
-    async def text(self, longest: int = PIECE) -> AsyncGenerator[str]:
-        """Yield the output as text of at most `longest` characters at a time, cut after a line if possible."""
+    async def text(self, max_chars: int = PIECE) -> AsyncGenerator[str]:
+        """Yield the output as text of at most `max_chars` characters at a time, cut after a line if possible."""
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
-        held = ""
+        pending = ""
         async for piece in self.output():
-            held += decoder.decode(piece)
-            while len(held) > longest:
-                cut = held.rfind("\n", 0, longest) + 1 or longest
-                yield held[:cut]
-                held = held[cut:]
-        if held := held + decoder.decode(b"", final=True):
-            yield held
+            pending += decoder.decode(piece)
+            while len(pending) > max_chars:
+                cut = pending.rfind("\n", 0, max_chars) + 1 or max_chars
+                yield pending[:cut]
+                pending = pending[cut:]
+        if pending := pending + decoder.decode(b"", final=True):
+            yield pending
 
 
-def _gap(size: int) -> bytes:
+def _gap_note(size: int) -> bytes:
     return note_line(f"{size} bytes of output are missing here")
 
 
-def lines(text: str, longest: int) -> list[str]:
-    """Return the lines of a text. Lines with more than `longest` characters are split."""
+def lines(text: str, max_chars: int) -> list[str]:
+    """Return the lines of a text. Lines with more than `max_chars` characters are split."""
     lines = [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]
-    return [line[start : start + longest] for line in lines for start in range(0, max(len(line), 1), longest)]
+    return [line[start : start + max_chars] for line in lines for start in range(0, max(len(line), 1), max_chars)]
 
 
-# ---- Writes about one execution, for people.
+# ---- The message that the mail and Slack processors send.
 
-_TAIL = 8192
-"""Bytes of output to read."""
+_MESSAGE_TAIL_BYTES = 8192
 
 
 async def message_about(result: Result) -> Message:
     """Return a message with the last lines of the output. Raises HistoryError."""
     job, execution = result.job, result.execution
-    outputs = await result.history.outputs([execution.key], tail=_TAIL)
-    show = clock(job, execution.finished or execution.group)
+    outputs = await result.history.outputs([execution.key], tail=_MESSAGE_TAIL_BYTES)
+    format_time = clock(job, execution.finished or execution.group)
     reason = "" if execution.success else failure(execution)
     facts = {
         "Job": job.displayname,
         "Node": execution.node,
-        "Started": show(execution.started) if execution.started else "",
+        "Started": format_time(execution.started) if execution.started else "",
         "Took": span(execution.finished - execution.started) if execution.started and execution.finished else "",
         "Attempt": str(execution.attempt) if execution.attempt > 1 else "",
         "Reason": reason,
@@ -228,15 +222,15 @@ async def message_about(result: Result) -> Message:
 # secrets.
 
 T = TypeVar("T")
-_FILES: Final = Threads("the files of processors")
+_FILE_THREADS: Final = Threads("the files of processors")
 
 
 async def entry(processor: str, name: str, kind: type[T]) -> T:
-    """Return an entry of a processor's file. Raises NotSent, which never shows a value, because it may be a secret."""
-    return await _FILES.run(_entry, processor, name, kind)
+    """Read an entry of a processor's file. Raises DeliveryError, which quotes no value, as it may be a secret."""
+    return await _FILE_THREADS.run(_read_entry, processor, name, kind)
 
 
-def _entry(processor: str, name: str, kind: type[T]) -> T:
+def _read_entry(processor: str, name: str, kind: type[T]) -> T:
     file, directories = f"dkron-processor-{processor}", config_directories(os.environ)
     paths = (directory / f"{file}{suffix}" for directory in directories for suffix in SUFFIXES)
     path = next((path for path in paths if path.is_file()), None)
@@ -247,21 +241,21 @@ def _entry(processor: str, name: str, kind: type[T]) -> T:
     except OSError as error:
         raise NotSent(f"{path} can't be read: {error.strerror}") from None
     except ValueError as error:
-        place = re.match(r"line [0-9]+", str(error))
-        where = f"{path}, {place[0]}," if place else str(path)
+        position = re.match(r"line [0-9]+", str(error))
+        where = f"{path}, {position[0]}," if position else str(path)
         raise NotSent(f"{where} is not valid {path.suffix[1:]}: correct it on every server") from None
     entry: object = cast("dict[str, object]", content).get(name) if isinstance(content, dict) else None
     if entry is None:
         raise NotSent(f"{path} has no entry {name!r}: add it on every server, or name another one in the job")
     try:
-        return msgspec.convert(_texts(entry), kind, strict=False)
+        return msgspec.convert(_stringify_values(entry), kind, strict=False)
     except ValueError as error:  # includes msgspec.ValidationError
         raise NotSent(f"{path}: {name}: {error}") from None
 
 
-def _texts(found: object) -> object:
+def _stringify_values(entry: object) -> object:
     """Return an entry with all values as text. Raises ValueError."""
-    if not isinstance(found, dict):
-        return found
-    values = cast("dict[str, object]", found).items()
+    if not isinstance(entry, dict):
+        return entry
+    values = cast("dict[str, object]", entry).items()
     return {key: scalar_text(value) for key, value in values if value is not None}

@@ -1,4 +1,7 @@
-"""Runs the processors of a job."""
+"""Runs a job's output processors after an execution. Each processor forwards the output to a file or a service.
+
+Unless its `forward` option is set, a processor's note, such as "Output in syslog", then replaces the output in the run
+history."""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ from dkronpy.core.options.processors import (
     Syslog,
     read,
 )
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.http import NotSent
 from dkronpy.features.alerts.messages.mail import Mailer
 from dkronpy.features.reports.processors.elasticsearch import store_document
@@ -45,14 +48,11 @@ from dkronpy.util.plain_text import one_line
 
 log = logging.getLogger(__name__)
 
-# ---- Hands an execution and its output to the processor of a package.
-
-_LONGEST = 500
-"""The most characters of an error."""
+_MAX_ERROR_CHARS = 500
 
 
 async def hand_to_package(processor: FromPackage, result: Result) -> str:
-    """Return what replaces the output, or an empty text. Raises NotSent and HistoryError."""
+    """Run a processor from another Python package, and return its note or "". Raises DeliveryError and HistoryError."""
     execution = result.execution
     subject = {
         "job": execution.job,
@@ -63,8 +63,8 @@ async def hand_to_package(processor: FromPackage, result: Result) -> str:
         "state": execution.state,
         "exit_code": execution.exit_code,
         "error": execution.error,
-        "started_at": _time(execution.started),
-        "finished_at": _time(execution.finished),
+        "started_at": _to_datetime(execution.started),
+        "finished_at": _to_datetime(execution.finished),
     }
     try:
         with await asyncio.to_thread(tempfile.TemporaryFile, dir=result.settings.data_dir) as file:
@@ -74,46 +74,42 @@ async def hand_to_package(processor: FromPackage, result: Result) -> str:
             task = Task("processor", processor.name, processor.options, subject, processor.timeout, file.fileno())
             return await work(task, file)
     except Failed as error:
-        raise NotSent(one_line(str(error), _LONGEST)) from None
+        raise NotSent(one_line(str(error), _MAX_ERROR_CHARS)) from None
     except OSError as error:
         raise NotSent(f"the output can't be handed over: {error}") from None
 
 
-def _time(ns: int | None) -> datetime | None:
+def _to_datetime(ns: TimeNs | None) -> datetime | None:
     return None if ns is None else datetime.fromtimestamp(ns / SECOND, UTC)
 
 
-# ---- Runs a job's processors on an execution. Then the history forgets the output, if the job wants that.
-
-
 class Processors:
-    """`settings` returns the server's settings, `sender` the sender of a processor, and `wanted` whether an
-    execution's processors have yet to run."""
+    """Runs processors. `sender` returns the object that limits and retries the deliveries of a processor. `is_needed`
+    returns whether an execution's processors have yet to run."""
 
     def __init__(
         self,
         history: History,
         settings: Callable[[], Settings],
         sender: Callable[[str], ReportSender],
-        wanted: Callable[[Key], bool],
+        is_needed: Callable[[Key], bool],
     ) -> None:
         self._history = history
         self._settings = settings
         self._sender = sender
-        self._long_outputs = LongOutputs(history, settings().data_dir, wanted)
+        self._long_outputs = LongOutputs(history, settings().data_dir, is_needed)
         self.output_coming = self._long_outputs.keep
-        """Must be called with all output before the history writes it."""
+        """The leader must call this with all output before the history writes it."""
         self._mailer = Mailer()
-        self._warned: dict[tuple[str, str], int] = {}
-        """The revision of each job for which the log has a processor's problems."""
+        self._warned: dict[tuple[str, str], TimeNs] = {}
+        """The job version (`since`) for which invalid options were last logged, by job and processor."""
 
     def close(self) -> None:
         """Delete the outputs that are left."""
         self._long_outputs.close()
 
     async def run(self, job: Job, execution: Execution) -> None:
-        """Run all processors of an execution whose output is in the history. If one of them fails for good, the output
-        stays there."""
+        """Run all processors of an execution. If any of them fails permanently, the history keeps the output."""
         result = Result(job, execution, self._history, self._settings(), self._long_outputs)
         notes = await asyncio.gather(*(self._run(name, result) for name in job.processors))
         self._long_outputs.forget(execution.key)
@@ -140,12 +136,12 @@ class Processors:
         async def load() -> Result:
             return result
 
-        # Each processor limits its own steps: a long output takes its time.
+        # There is no overall timeout, because a long output takes time. Each processor limits its own steps.
         send = partial(self._process, processor)
         return await self._sender(name).deliver(result.execution, load, send, timeout=None)
 
     async def _process(self, processor: Processor, result: Result) -> str:
-        """Raises NotSent."""
+        """Raises DeliveryError."""
         try:
             match processor:
                 case Email():

@@ -1,4 +1,4 @@
-"""Sends a message about an execution to Slack, through an incoming web hook."""
+"""The output processor that sends a message about an execution to an incoming web hook of Slack."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ class Team(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def send_to_slack(options: Slack, result: Result) -> None:
-    """Raises NotSent and HistoryError."""
+    """Raises DeliveryError and HistoryError."""
     team = await entry("slack", options.team, Team)
     message = await message_about(result)
     (section,) = message.sections
-    lines = [f"*{label}:* {_escaped(one_line(value))}" for label, value in section.facts]
+    lines = [f"*{label}:* {_escape(one_line(value))}" for label, value in section.facts]
     if section.output:
-        output = _escaped(plain(section.output)).replace("```", "'''")
+        output = _escape(plain(section.output)).replace("```", "'''")
         lines.append(f"```{output}```")
     lines += [f"<{link.url}|{link.text}>" for link in section.links]
     body: dict[str, object] = {
-        "text": _escaped(message.title),
+        "text": _escape(message.title),
         "attachments": [{"color": message.colour, "text": "\n".join(lines), "mrkdwn_in": ["text"]}],
     }
     if options.channel:
@@ -41,6 +41,6 @@ async def send_to_slack(options: Slack, result: Result) -> None:
     await send("POST", team.webhook_url, msgspec.json.encode(body), where, secrets=[token])
 
 
-def _escaped(text: str) -> str:
+def _escape(text: str) -> str:
     """Return text in which neither Slack nor a chat that imitates its web hooks finds a mention."""
     return without_mentions(for_slack(text))

@@ -1,4 +1,4 @@
-"""Sends output to a syslog daemon, one message for each line, in the form that Dkron's library uses (RFC 3164)."""
+"""The output processor that sends each line of output to a syslog daemon, in the same format as Dkron (RFC 3164)."""
 
 from __future__ import annotations
 
@@ -16,27 +16,25 @@ from dkronpy.features.alerts.messages.http import NotSent
 from dkronpy.features.reports.processors.result import TURN, Result, lines
 
 LOCAL: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")
-"""Where the machine's own daemon may listen."""
 _PRIORITY: Final = 9 << 3 | 6
-"""The facility cron, the severity informational."""
+"""This is the facility cron (9) with the severity informational (6)."""
 _TAG: Final = "[dkron]"
-"""As in Dkron, so that filters for its output go on working."""
-_TIMEOUT: Final = 30.0
-"""Seconds until the daemon must have taken the next lines."""
+"""Dkron uses the same tag, so existing syslog filters keep working."""
+_SEND_TIMEOUT_SECONDS: Final = 30.0
 
 
 async def send_to_syslog(options: Syslog, result: Result) -> str:
-    """Return what replaces the output. Raises NotSent."""
+    """Send the output, and return a note that replaces it in the run history. Raises DeliveryError."""
     where = options.address or "the syslog daemon of this server"
     try:
-        async with asyncio.timeout(_TIMEOUT):
+        async with asyncio.timeout(_SEND_TIMEOUT_SECONDS):
             connection = await connected(options.address)
         with connection:
             header = local_header if connection.family == socket.AF_UNIX else _remote_header
             async for text in result.text(TURN):
-                async with asyncio.timeout(_TIMEOUT):
+                async with asyncio.timeout(_SEND_TIMEOUT_SECONDS):
                     await send(connection, f"{header()}{result.job.name}: ", lines(text, TURN))
-                await asyncio.sleep(0)
+                await asyncio.sleep(0)  # a send that doesn't block never yields to the leader's other tasks
     except OSError as error:  # includes TimeoutError
         raise NotSent(f"can't reach {where}: {error.strerror or 'it does not answer'}") from None
     return "Output in syslog"
@@ -48,25 +46,27 @@ async def connected(address: str) -> socket.socket:
         parts = urlsplit(address)
         kind = socket.SOCK_STREAM if parts.scheme == "tcp" else socket.SOCK_DGRAM
         addresses = await asyncio.get_running_loop().getaddrinfo(parts.hostname, parts.port, type=kind)
-        ways = [(family, kind, place) for family, *_, place in addresses]
+        candidates = [(family, kind, endpoint) for family, *_, endpoint in addresses]
     else:
         paths = [address] if address else LOCAL
-        ways = [(socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
+        candidates = [
+            (socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)
+        ]
     failure: OSError | None = None
-    for way in ways:
+    for candidate in candidates:
         try:
-            return await _connect(*way)
+            return await _connect(*candidate)
         except OSError as error:
             failure = failure or error
-    assert failure is not None, "there is at least one way"
+    assert failure is not None, "there is at least one candidate"
     raise failure
 
 
-async def _connect(family: int, kind: int, place: str | tuple[Any, ...]) -> socket.socket:
+async def _connect(family: int, kind: int, endpoint: str | tuple[Any, ...]) -> socket.socket:
     connection = socket.socket(family, kind)
     connection.setblocking(False)
     try:
-        await asyncio.get_running_loop().sock_connect(connection, place)
+        await asyncio.get_running_loop().sock_connect(connection, endpoint)
     except BaseException:
         connection.close()
         raise
@@ -84,13 +84,14 @@ async def send(connection: socket.socket, header: str, messages: Sequence[str]) 
 def local_header(priority: int = _PRIORITY, tag: str = _TAG) -> str:
     """Return the header that daemons expect on their own socket."""
     now = time.localtime()
-    return f"<{priority}>{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)} {_sender(tag)}"
+    timestamp = f"{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)}"
+    return f"<{priority}>{timestamp} {_format_tag(tag)}"
 
 
 def _remote_header() -> str:
     now = datetime.now().astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
-    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_sender(_TAG)}"
+    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_format_tag(_TAG)}"
 
 
-def _sender(tag: str) -> str:
+def _format_tag(tag: str) -> str:
     return f"{tag}[{os.getpid()}]: "

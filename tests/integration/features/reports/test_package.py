@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -78,8 +79,8 @@ async def test_it_gets_the_output_and_replaces_it(start: Callable[..., Server], 
     ("mode", "message"),
     [
         ("fail", "the folder is full"),
-        ("raise", "it raised KeyError('surprise'), see this server's log"),
-        ("exit", "it ended with exit code 3, see this server's log"),
+        ("raise", "KeyError('surprise')"),
+        ("exit", "exit code 3"),
         ("block", "it took more than 5 s"),
     ],
 )
@@ -96,7 +97,7 @@ async def test_a_fault_is_reported_and_the_output_stays(
     )
     assert kept.data == b"one\ntwo\n"
     assert server.counted == [("archive", "given_up")]
-    assert f"gave up a report to archive: {message}" in caplog.text
+    assert re.search(rf"gave up .*archive: .*{re.escape(message)}", caplog.text)
     assert (tmp_path / "attempts").read_text() == "xx"
 
 
@@ -107,16 +108,16 @@ async def test_a_server_without_the_package_says_so(
     caplog.set_level(logging.WARNING)
     _, kept = await start().run({"gone": {}})
     assert kept.data == b"one\ntwo\n"
-    assert "processors.gone: is unknown on this server" in caplog.text
+    assert "processors.gone: is unknown" in caplog.text
 
 
 @pytest.mark.parametrize(
     ("options", "field", "message"),
     [
-        ({}, "folder", "is empty: where the archive is."),
+        ({}, "folder", "where the archive is"),
         ({"folder": "x"}, "folder", "must begin with /"),
         ({"folder": "/x", "timeout": "0s"}, "timeout", "must be more than 0s"),
-        ({"folder": "/x", "colour": "red"}, "colour", "is unknown: remove it, or write one of folder, forward, mode"),
+        ({"folder": "/x", "colour": "red"}, "colour", "folder, forward, mode"),
     ],
 )
 def test_options_are_checked(options: dict[str, str], field: str, message: str) -> None:

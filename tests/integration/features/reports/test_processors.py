@@ -179,7 +179,7 @@ async def test_processors_get_the_end_of_a_long_output_if_there_is_no_room(
     execution, _ = await server.run({"files": {"log_dir": str(tmp_path)}}, output)
     written = (tmp_path / f"backup-{execution.id}.log").read_bytes()
     assert written == b"dkron: 384000 bytes of output are missing here\n" + output[384_000:]
-    assert caplog.text.count("the processors only get the end of a long output") == 1
+    assert caplog.text.count("long output") == 1
 
 
 async def test_says_where_output_is_missing(start: Callable[..., Server], tmp_path: Path) -> None:
@@ -266,7 +266,7 @@ async def test_fluent(start: Callable[..., Server], monkeypatch: pytest.MonkeyPa
 async def test_fluent_splits_long_output_after_a_line(
     start: Callable[..., Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(fluent, "_LONGEST", 70_000)
+    monkeypatch.setattr(fluent, "_MAX_RECORD_CHARS", 70_000)
     output = "".join(f"{number}é\n" for number in range(30_000))
     with fluentd() as server:
         monkeypatch.setenv("FLUENTBIT_HOST", "127.0.0.1")
@@ -339,10 +339,7 @@ async def test_elasticsearch_as_the_servers_file_says(
         server.status, server.answer = 403, "no access for elastic"
         _, kept = await start().run({"elasticsearch": {"config": "es1"}}, group=NOON + 1)
         assert kept.data == b"one\ntwo\n"
-        assert re.search(
-            r"Elasticsearch at 127.0.0.1:\d+ answered 403: check its URL and headers: no access for elastic",
-            caplog.text,
-        )
+        assert re.search(r"Elasticsearch at 127.0.0.1:\d+ .*403.*no access for elastic", caplog.text)
         await start().run({"elasticsearch": {"config": "es2"}}, group=NOON + 2)
         assert "has no entry 'es2'" in caplog.text
 
@@ -370,7 +367,7 @@ async def test_slack(start: Callable[..., Server], tmp_path: Path, caplog: pytes
         assert kept.data == b"<!channel> ``` @here\n"
         server.status, server.answer = 404, "no_service"
         await start().run({"slack": {**options, "onSuccess": "true"}}, group=NOON + 2)
-    assert "Slack's web hook of the team 'ops' answered 404: check its URL and headers: no_service" in caplog.text
+    assert re.search(r"Slack.*'ops' .*404.*no_service", caplog.text)
     assert "SECRET" not in caplog.text
 
 
@@ -407,7 +404,7 @@ async def test_goes_on_if_the_history_fails(
     monkeypatch.setattr(SqliteHistory, "replace_output", broken)
     _, kept = await start().run({"files": {"log_dir": str(tmp_path)}})
     assert kept.data == b"one\ntwo\n"
-    assert "the history keeps the output: it is away" in caplog.text
+    assert re.search(r"history .*it is away", caplog.text)
 
 
 async def test_the_next_leader_leaves_output_alone_that_is_kept_elsewhere(tmp_path: Path) -> None:

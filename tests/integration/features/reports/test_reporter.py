@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import re
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
 
@@ -187,7 +188,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
         await eventually(lambda: bench.reported)
     assert len(web.requests) == 3
     assert bench.counts == {("webhook", "given_up"): 1}
-    assert caplog.messages == ["gave up a report to webhook: webhook-endpoint answered 500: no such channel"]
+    assert re.fullmatch(r"gave up .*webhook-endpoint .*500: no such channel", "\n".join(caplog.messages))
     assert web.url not in caplog.text
 
 

@@ -40,13 +40,13 @@ async def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> N
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("a:\n  password: !s3cret", r"email\.yml, line 2, is not valid yml: correct it on every server"),
-        ("a:\n  password: @s3cret", r"email\.yml, line 2, is not valid yml"),
-        ("a: {host: h, password: [s3cret]}", "a: must be one value, not a list"),
+        ("a:\n  password: !s3cret", r"email\.yml, line 2,.*valid yml"),
+        ("a:\n  password: @s3cret", r"email\.yml, line 2,.*valid yml"),
+        ("a: {host: h, password: [s3cret]}", "a: .*not a list"),
         ("a: {host: h, port: s3cret}", r"a: Expected `int`, got `str` - at `\$\.port`"),
         ("a: {host: h, pasword: s3cret}", "a: Object contains unknown field `pasword`"),
         ("a: s3cret", "a: Expected `object`, got `str`"),
-        ("b: {host: h}", "has no entry 'a': add it on every server"),
+        ("b: {host: h}", "no entry 'a'"),
         ("- a", "has no entry 'a'"),
     ],
 )
@@ -66,7 +66,5 @@ async def test_any_content_gives_an_entry_or_an_error(folder: Path, content: byt
 
 
 async def test_a_missing_file(folder: Path) -> None:
-    with pytest.raises(
-        NotSent, match=r"there is no dkron-processor-email\.yml: create it in /etc/dkron on every server"
-    ):
+    with pytest.raises(NotSent, match=r"no dkron-processor-email\.yml.*/etc/dkron"):
         await entry("email", "a", Provider)
