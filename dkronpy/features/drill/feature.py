@@ -1,4 +1,4 @@
-"""Connects drills to a server."""
+"""Registers the routes, the RPC handler and the background task of failover drills with the server."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dkronpy.features.feature import Feature, Host
 class DrillFeature(Feature):
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self.drilled = Drilled(host.settings, host.catalog, host.dialer, host.rpc_keys, host.leading, host.faults)
+        self.drilled = Drilled(host)
         self.tasks = [self.drilled.run]
         self.lanes[PATH] = self.drilled.handler()
 

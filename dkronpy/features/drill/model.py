@@ -1,4 +1,4 @@
-"""A drill: a fault of the leader that somebody causes on purpose, and the job that probes the cluster meanwhile."""
+"""Defines the records of a failover drill, in which a user has the leader killed or frozen on purpose."""
 
 from __future__ import annotations
 
@@ -10,38 +10,36 @@ import msgspec
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.names import PROBE
 from dkronpy.core.model.outage import Notify
-from dkronpy.core.values.units import SECOND
-
-# ---- The course of a drill. Times in ns.
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 RETURN: Final = 60 * SECOND
-"""How long the server has to come back."""
+"""How long the killed or frozen server has to come back."""
 AFTER: Final = 2 * SECOND
 """How long the drill continues once the server is back, because its return can do harm, too."""
 SETTLING: Final = 30 * SECOND
-"""How long the drill's last fires have to start."""
+"""How long the runs that were due at the end of the drill have to start."""
 
 
 class DrillFault(StrEnum):
     """What happens to the leader's agent."""
 
     KILL = "kill"
-    """SIGKILL."""
+    """The agent gets SIGKILL."""
     FREEZE = "freeze"
-    """SIGSTOP, and later SIGCONT."""
+    """The agent gets SIGSTOP, and later SIGCONT."""
 
 
 class Strike(msgspec.Struct, frozen=True):
-    """What happens to `node`, the leader of `epoch`, `at` which time, and for how long it is `frozen`."""
+    """A fault that hits `node` at the time `at`. `epoch` numbers its term as leader. A freeze lasts for `frozen`."""
 
     fault: DrillFault
     node: str
     epoch: int
-    at: int
-    frozen: int = 0
+    at: TimeNs
+    frozen: DurationNs = 0
 
     @property
-    def latest_end(self) -> int:
+    def latest_end(self) -> TimeNs:
         """When the drill ends if the server does not come back."""
         return self.at + self.frozen + RETURN + AFTER
 
@@ -52,44 +50,43 @@ class Condition(msgspec.Struct, frozen=True, omit_defaults=True):
     pid: int
     faults: tuple[str, ...] = ()
     supervisor: str = ""
-    """What probably starts its agent again after a kill; empty if nothing is known to."""
+    """The supervisor that will probably restart the agent after a kill, or "" if none is known."""
     spared: str = ""
-    """Why it has not carried out the last strike that it was asked for."""
+    """The reason why the server did not inject the last fault that was requested, or ""."""
     no_probe: str = ""
-    """Why it can't run the probe."""
-    awake: int = 0
-    """When its agent started, or continued after a freeze."""
-    ledger: tuple[int, ...] = ()
-    """The fires of the probe that have run here, as their own processes have noted them."""
+    """The reason why the server can't run the probe job, or ""."""
+    awake: TimeNs = 0
+    """The time when the agent started, or continued after a freeze."""
+    ledger: tuple[TimeNs, ...] = ()
+    """The scheduled times of the probe's runs on this server, as their own processes have logged them."""
 
 
-# ---- The probe: a job that fires every second. Its definition also holds the strike, so that every server knows the
-# drill and no second one can begin.
+# ---- The probe is a job that runs every second during a drill. Its definition also holds the planned fault, so that
+# every server knows of the drill and no second drill can begin.
 
 LEDGER: Final = "ledger"
-"""The file in the probe's directory on each server to which its runs append."""
+"""Each run of the probe appends its scheduled time to this file in the job's directory."""
 PROBE_CONFIG: Final = {"shell": "true", "run_dir": "true", "command": f"echo $DKRON_FIRE_TIME >> ../{LEDGER}"}
 
 
-def probe_for(strike: Strike, *, disabled: bool) -> Job:
-    """Return the probe of a drill."""
+def probe_for(injection: Strike, *, disabled: bool) -> Job:
     return Job(
         PROBE,
         schedule="* * * * * *",
         disabled=disabled,
         tags={"server": "true:1"},
-        metadata={"drill": msgspec.json.encode(strike).decode()},
+        metadata={"drill": msgspec.json.encode(injection).decode()},
         executor="shell",
         executor_config=PROBE_CONFIG,
-        expires_at=strike.latest_end,
-        catchup=Catchup(window=strike.frozen + RETURN + SETTLING),
+        expires_at=injection.latest_end,
+        catchup=Catchup(window=injection.frozen + RETURN + SETTLING),
         notify=Notify(to=()),
         notes="`dkron drill` has created this job. It is deleted when the drill is over.",
     )
 
 
 def strike_of(job: Job) -> Strike | None:
-    """Return the strike in a probe; None for any other job."""
+    """Return the fault that is stored in a probe job, or None for any other job."""
     try:
         return msgspec.json.decode(job.metadata.get("drill", ""), type=Strike) if job.name == PROBE else None
     except msgspec.DecodeError:

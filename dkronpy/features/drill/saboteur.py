@@ -1,10 +1,11 @@
-"""Kills or freezes the agent that has started it, and undoes that: `saboteur.py FAULT PID SECONDS LOCK COMMAND…`.
+"""Kills or freezes its parent agent for a failover drill, and undoes that. Arguments: `FAULT PID SECONDS LOCK
+COMMAND…`.
 
-It strikes when it reads a byte from standard input, and does nothing if that is closed instead. A frozen agent
-continues after SECONDS. A killed one is replaced by COMMAND, unless another agent has taken the data directory's LOCK
-within SECONDS. The new agent inherits this process's environment, directory and output, which are the old one's.
+The script acts when it reads a byte from standard input, and does nothing if the input is closed instead. A frozen
+agent continues after SECONDS. A killed agent is replaced by COMMAND, unless another agent takes the data directory's
+LOCK within SECONDS. The new agent inherits the old agent's environment, directory and output through this process.
 
-It runs as a script with only the standard library, so that it is ready at once."""
+The script only uses the standard library, so that it is ready at once."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ import sys
 import time
 from collections.abc import Sequence
 
-_LOOK_AGAIN = 0.05  # seconds
+_POLL_INTERVAL_SECONDS = 0.05
 
 
 def main(fault: str, pid: str, seconds: str, lock: str, *command: str) -> None:
@@ -24,31 +25,32 @@ def main(fault: str, pid: str, seconds: str, lock: str, *command: str) -> None:
     if fault == "freeze":
         _freeze(agent, float(seconds))
     else:
-        _kill(agent, float(seconds), lock, command)
+        _kill_and_restart(agent, float(seconds), lock, command)
 
 
 def _freeze(agent: int, seconds: float) -> None:
-    ending = {signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT}
-    signal.pthread_sigmask(signal.SIG_BLOCK, ending)  # they only cut the freeze short
+    stop_signals = {signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT}
+    signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)  # dying from one would leave the agent frozen
     os.kill(agent, signal.SIGSTOP)
-    signal.sigtimedwait(ending, seconds)
+    signal.sigtimedwait(stop_signals, seconds)
     if os.getppid() == agent:
         os.kill(agent, signal.SIGCONT)
 
 
-def _kill(agent: int, patience: float, lock: str, command: Sequence[str]) -> None:
-    owner = _owner(lock)
+def _kill_and_restart(agent: int, wait_seconds: float, lock: str, command: Sequence[str]) -> None:
+    owner = _read_lock_owner(lock)
     os.kill(agent, signal.SIGKILL)
-    deadline = time.monotonic() + patience
+    deadline = time.monotonic() + wait_seconds
+    # The parent's id changes once the agent has really exited.
     while os.getppid() == agent or time.monotonic() < deadline:
-        if _owner(lock) != owner:
+        if _read_lock_owner(lock) != owner:
             return
-        time.sleep(_LOOK_AGAIN)
+        time.sleep(_POLL_INTERVAL_SECONDS)
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.execv(command[0], [*command])
 
 
-def _owner(lock: str) -> bytes:
+def _read_lock_owner(lock: str) -> bytes:
     """Return what the agent that last took the lock has written into it."""
     with open(lock, "rb") as file:
         return file.read()

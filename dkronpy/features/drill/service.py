@@ -1,4 +1,6 @@
-"""A server's part in drills: it reports its condition, has itself killed or frozen, and cleans up afterwards."""
+"""Does a server's part in a failover drill: reports its status, has itself killed or frozen, and cleans up.
+
+During a drill, a *probe* job runs every second, and logs its starts in a *ledger* file on each server."""
 
 from __future__ import annotations
 
@@ -9,32 +11,29 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from aiohttp import web
-
-from dkronpy.cluster.config import Settings
 from dkronpy.cluster.node.limits import refusal
-from dkronpy.cluster.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse
-from dkronpy.cluster.rpc.dialer import Dialer, answered_within
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
-from dkronpy.core.model.faults import Faults
+from dkronpy.cluster.rpc.dialer import answered_within
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.names import PROBE
 from dkronpy.core.model.nodes.limits import Limits
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.drill import saboteur
 from dkronpy.features.drill.model import LEDGER, PROBE_CONFIG, SETTLING, Condition, DrillFault, Strike, strike_of
+from dkronpy.features.feature import Host
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.system.rights import passed_on
-from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -42,12 +41,12 @@ log = logging.getLogger(__name__)
 # ---- What starts a killed agent again.
 
 SUPERVISED: Final = 30.0
-"""Seconds that a known supervisor has to start the agent again, before the drill does."""
+"""How long a known supervisor has to restart a killed agent, before the drill restarts it."""
 UNSUPERVISED: Final = 2.0
-"""The same for one that is not known, such as a loop in a shell."""
+"""How long an undetected supervisor, such as a loop in a shell, has to do that."""
 _SUPERVISORS: Final = {"runsv": "runit", "s6-supervise": "s6", "supervise": "daemontools", "supervise-daemo": "OpenRC"}
-"""By the names of their processes, which Linux cuts off after 15 characters."""
-_INITS: Final = frozenset({"tini", "tini-static", "docker-init", "podman-init", "dumb-init", "catatonit"})
+"""The keys are process names, which Linux cuts off after 15 characters."""
+_CONTAINER_INITS: Final = frozenset({"tini", "tini-static", "docker-init", "podman-init", "dumb-init", "catatonit"})
 """Processes that end their container when their child ends."""
 
 
@@ -57,7 +56,7 @@ def supervisor(environment: Mapping[str, str], parent_name: str) -> str:
         return "systemd"
     if "SUPERVISOR_ENABLED" in environment:
         return "supervisord"
-    if parent_name in _INITS:
+    if parent_name in _CONTAINER_INITS:
         return "its container's restart policy"
     return _SUPERVISORS.get(parent_name, "")
 
@@ -71,89 +70,53 @@ def _own_supervisor() -> str:
     return supervisor(os.environ, name)
 
 
-# ---- The server in a drill. Another server sends it a strike, or None, and gets its condition.
+# ---- The service. A request holds a fault to inject, or None. The response is the server's status.
 
 PATH: Final = "/lanes/drill"
-KIND: Final = "drill"
+_ENDPOINT: Final = RpcEndpoint(PATH, request_type=Strike | None, response_type=Condition)
 WITHIN: Final = 5.0
-"""Seconds that a server has to answer."""
 TIDYING: Final = 5.0
-"""Seconds between two searches for what a drill has left behind."""
 LEFT_BEHIND: Final = SETTLING + 15 * SECOND
-"""How long (ns) after its end nobody needs a drill's probe and ledgers any more."""
+"""The probe and its ledgers are kept for this long after a drill, for judging the result."""
 
 
 class Drilled:
-    """`leading` says whether this server leads, and `faults` what is wrong with it now."""
-
-    def __init__(
-        self,
-        settings: Callable[[], Settings],
-        catalog: Catalog,
-        dialer: Dialer,
-        keys: Keys,
-        leading: Callable[[], bool],
-        faults: Callable[[], Faults],
-    ) -> None:
-        self._settings = settings
-        self._catalog = catalog
-        self._dialer = dialer
-        self._keys = keys
-        self._leading = leading
-        self._faults = faults
-        self._name = settings().node_name
-        self._directory = Directories(settings().data_dir.absolute()).of_job(PROBE)
-        self._strikes = asyncio.Queue[Strike]()
-        self._spared = ""
-        self._awake = 0
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._name = host.settings().node_name
+        self._directory = Directories(host.settings().data_dir.absolute()).of_job(PROBE)
+        self._injections = asyncio.Queue[Strike]()
+        self._abort_reason = ""
+        self._running_since: TimeNs = 0
 
     async def ask(self, server: Member, strike: Strike | None = None) -> Condition:
-        """Return the condition of a server, which may be this one. With a `strike`, ask it to carry that out. Raises
-        ConnectionError."""
+        """Return the status of any server, and optionally have it inject a fault. Raises ConnectionError."""
         if server.name == self._name:
             return self._handle(strike)
         address = server.tags["rpc_addr"]
         async with answered_within(WITHIN, too_old="its release has no drills"):
-            return await self._dialer.ask(
-                server.name,
-                address,
-                PATH,
-                strike,
-                kind=KIND,
-                node=self._name,
-                keys=self._keys,
-                reply=Condition,
-                longest=MAX_FRAME,
-            )
+            host = self._host
+            return await _ENDPOINT.call(host.dialer, self._name, host.rpc_keys, server.name, address, strike)
 
     def handler(self) -> Handler:
-        """Return the handler of `PATH`."""
+        return _ENDPOINT.request_handler(self._name, self._host.rpc_keys, self._handle)
 
-        async def serve(socket: web.WebSocketResponse) -> None:
-            try:
-                channel = await answer(socket, KIND, self._name, self._keys, Strike | None)
-                await converse(channel, lambda strike: channel.send(self._handle(strike)))
-            except ChannelError as error:
-                log.debug("a connection about a drill has ended: %s", error)
-
-        return websocket_handler(serve, max_msg_size=MAX_FRAME)
-
-    def _handle(self, strike: Strike | None) -> Condition:
-        if strike is not None:
-            self._strikes.put_nowait(strike)
-        settings = self._settings()
+    def _handle(self, injection: Strike | None) -> Condition:
+        if injection is not None:
+            self._injections.put_nowait(injection)
+        settings = self._host.settings()
         limits = Limits(settings.allow_su, settings.allow_executors, settings.allow_commands)
         return Condition(
             pid=os.getpid(),
-            faults=tuple(fault for faults in self._faults().values() for fault in faults),
+            faults=tuple(fault for faults in self._host.faults().values() for fault in faults),
             supervisor=_own_supervisor(),
-            spared=self._spared,
+            spared=self._abort_reason,
             no_probe=refusal(Order(PROBE, 0, 1, self._name, "shell", PROBE_CONFIG), limits),
-            awake=self._awake,
-            ledger=self._ledger(),
+            awake=self._running_since,
+            ledger=self._read_ledger(),
         )
 
-    def _ledger(self) -> tuple[int, ...]:
+    def _read_ledger(self) -> tuple[TimeNs, ...]:
         try:
             lines = (self._directory / LEDGER).read_text().split("\n")[:-1]  # the last one may be incomplete
             return tuple(map(parse_rfc3339, lines))
@@ -164,58 +127,61 @@ class Drilled:
             return ()
 
     async def run(self) -> None:
-        """Carry out strikes and clean up after drills, until cancelled."""
-        await self._catalog.mirror.loaded.wait()
-        self._awake = time.time_ns()
+        """Inject the requested faults and clean up after drills, until cancelled."""
+        await self._host.mirror.loaded.wait()
+        self._running_since = time.time_ns()
         async with asyncio.TaskGroup() as group:
-            needed(group, self._tidy_up(), "cleaning up after drills")
+            cleanup = run_periodically(
+                self._clean_up,
+                TIDYING,
+                wait_first=True,
+                retry_on=(OSError, JobError, StoreError),
+                warning="can't clean up after a drill yet",
+            )
+            needed(group, cleanup, "cleaning up after drills")
             while True:
-                strike = await self._strikes.get()
-                if strike.at < self._awake:  # it was ordered twice, and has been carried out
+                injection = await self._injections.get()
+                if injection.at < self._running_since:  # a repeated request for a fault that is already over
                     continue
-                self._spared = ""
+                self._abort_reason = ""
                 try:
-                    self._spared = await self._suffer(strike)
+                    self._abort_reason = await self._inject_fault(injection)
                 except OSError as error:
-                    self._spared = f"it can't start a process: {error}"
-                if self._spared:
-                    log.warning("the drill is called off: %s", self._spared)
+                    self._abort_reason = f"it can't start a process: {error}"
+                if self._abort_reason:
+                    log.warning("the drill is called off: %s", self._abort_reason)
 
-    async def _suffer(self, strike: Strike) -> str:
-        """Have another process kill or freeze this one at the strike's time. Return why that did not happen, or "" once
-        this process continues."""
-        patience = SUPERVISED if _own_supervisor() else UNSUPERVISED
-        seconds = strike.frozen / SECOND if strike.fault is DrillFault.FREEZE else patience
-        arguments = [strike.fault, str(os.getpid()), str(seconds), str(self._settings().data_dir / "lock")]
+    async def _inject_fault(self, injection: Strike) -> str:
+        """Have a child process kill or freeze this agent at the planned time. Return why that did not happen, or ""
+        once the agent continues."""
+        restart_wait = SUPERVISED if _own_supervisor() else UNSUPERVISED
+        seconds = injection.frozen / SECOND if injection.fault is DrillFault.FREEZE else restart_wait
+        arguments = [injection.fault, str(os.getpid()), str(seconds), str(self._host.settings().data_dir / "lock")]
         command = [sys.executable, "-I", "-S", saboteur.__file__, *arguments, sys.executable, *sys.orig_argv[1:]]
-        with passed_on():  # it may become the next agent
+        with passed_on():  # the child may become the next agent, so it needs the Linux capabilities
             process = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)  # noqa: ASYNC220
         with process:
-            await asyncio.sleep((strike.at - time.time_ns()) / SECOND)
-            probe = self._catalog.mirror.jobs.get(PROBE)
-            if probe is None or strike_of(probe.value) != strike:
+            await asyncio.sleep((injection.at - time.time_ns()) / SECOND)
+            probe = self._host.mirror.jobs.get(PROBE)
+            if probe is None or strike_of(probe.value) != injection:
                 return "the probe was deleted"
-            if not self._leading():
+            if not self._host.leading():
                 return "it no longer leads"
-            log.warning("drill: this agent is %s now", f"frozen for {seconds:g} s" if strike.frozen else "killed")
+            log.warning("drill: this agent is %s now", f"frozen for {seconds:g} s" if injection.frozen else "killed")
             await asyncio.to_thread(process.communicate, b"!")
         if process.returncode:
-            return f"the process that was to {strike.fault} it ended with code {process.returncode}: see its log"
-        self._awake = time.time_ns()
+            return f"the process that was to {injection.fault} it ended with code {process.returncode}: see its log"
+        self._running_since = time.time_ns()
         log.info("drill: this agent continues")
         return ""
 
-    async def _tidy_up(self) -> None:
+    async def _clean_up(self) -> None:
         """Delete a probe that the drill's command has left behind, and the ledger once there is no probe."""
-        while True:
-            await asyncio.sleep(TIDYING)
-            probe, long_ago = self._catalog.mirror.jobs.get(PROBE), time.time_ns() - LEFT_BEHIND
-            try:
-                if probe is None:
-                    with suppress(FileNotFoundError):
-                        if self._directory.stat().st_mtime_ns < long_ago:  # else the mirror may lag behind a new drill
-                            shutil.rmtree(self._directory)
-                elif self._leading() and (strike := strike_of(probe.value)) and strike.latest_end < long_ago:
-                    await self._catalog.jobs.delete(PROBE, by=self._name, expect=probe.revision)
-            except (OSError, JobError, StoreError) as error:
-                log.warning("can't clean up after a drill yet: %s", error)
+        probe, long_ago = self._host.mirror.jobs.get(PROBE), time.time_ns() - LEFT_BEHIND
+        if probe is None:
+            with suppress(FileNotFoundError):
+                # A recent directory may belong to a new drill whose probe this server has not seen yet.
+                if self._directory.stat().st_mtime_ns < long_ago:
+                    shutil.rmtree(self._directory)
+        elif self._host.leading() and (injection := strike_of(probe.value)) and injection.latest_end < long_ago:
+            await self._host.catalog.jobs.delete(PROBE, by=self._name, expect=probe.revision)

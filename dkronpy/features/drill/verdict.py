@@ -1,4 +1,4 @@
-"""Judges a drill: compares the fires that were due with what has started. Pure."""
+"""Judges a failover drill by comparing each *fire* (a time at which a job was due) with the runs that started."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from dkronpy.core.model.nodes.member import split_count
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.model.runs.explanation import why
 from dkronpy.core.planner.timing.fires import ON_TIME
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
-_OWN_TURN: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
-"""Reasons for which a run waits because its job says so."""
+_QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
+"""With these reasons, a run waits because of its job's own settings, which is not the drill's fault."""
 
 
 class Mishap(StrEnum):
@@ -25,35 +25,35 @@ class Mishap(StrEnum):
 
     LATE = "late"
     SKIPPED = "skipped"
-    """The job's own rules have left it out, for example because its previous run was still in flight."""
+    """The job's own rules skipped the fire, for example because its previous run was still in flight."""
     MISSED = "missed"
     TWICE = "twice"
     LOST = "lost"
-    """It ran, but its result is unknown."""
+    """The job ran, but its result is unknown."""
 
 
 class Finding(NamedTuple):
-    """What became of a job's fire (ns). `open`: it may still start."""
+    """Something that went wrong with one fire of a job."""
 
     mishap: Mishap
     job: str
-    fire: int
+    fire: TimeNs
     detail: str
     open: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What is known about a job: the fires (ns) that were `due`, and its executions since the first of them.
+    """The fires of a job that were `due` during the drill, and its executions since the first of them.
 
-    `ledger` has a (fire, node) for each process that has noted its own start. The history can't show that one execution
-    started twice, or one that it never heard of. It keeps at least the newest `kept` executions."""
+    `ledger` has a (fire, node) for each process that logged its own start, because the run history can't show double or
+    unrecorded starts. The history keeps at least the newest `kept` executions."""
 
     job: Job
-    due: Sequence[int]
+    due: Sequence[TimeNs]
     executions: Sequence[Execution]
     kept: int
-    ledger: Sequence[tuple[int, str]] = ()
+    ledger: Sequence[tuple[TimeNs, str]] = ()
 
 
 def judge(evidence: Evidence) -> Iterator[Finding]:
@@ -62,48 +62,51 @@ def judge(evidence: Evidence) -> Iterator[Finding]:
     by_fire = defaultdict[int, list[Execution]](list)
     for execution in scheduled:
         by_fire[execution.fire].append(execution)
+    # One record can stand for several fires in a row that did not run.
     spans = [execution for execution in scheduled if execution.count > 1]
-    noted = defaultdict[int, Counter[str]](Counter)
+    logged = defaultdict[int, Counter[str]](Counter)
     for fire, node in evidence.ledger:
-        noted[fire][node] += 1
+        logged[fire][node] += 1
     pruned = len(evidence.executions) >= evidence.kept
     oldest = min(execution.group for execution in evidence.executions) if pruned else 0
     for fire in evidence.due:
         records = by_fire[fire] or [span for span in spans if span.fire <= fire <= span.last]
-        if records or noted[fire] or fire >= oldest:
-            yield from _of_fire(evidence.job, fire, records, noted[fire])
+        # An old fire without a record proves nothing if the history has been pruned.
+        if records or logged[fire] or fire >= oldest:
+            yield from _check_fire(evidence.job, fire, records, logged[fire])
 
 
-def _of_fire(job: Job, fire: int, records: Sequence[Execution], noted: Counter[str]) -> Iterator[Finding]:
-    firsts = [record for record in records if record.attempt <= 1]  # a retry is meant to run again
-    started = [record for record in firsts if record.started is not None]
-    nodes = Counter(record.node for record in started) | noted
-    if nodes.total() > 1 and (nodes.total() > _allowed(job, len(nodes)) or len({one.group for one in started}) > 1):
+def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Counter[str]) -> Iterator[Finding]:
+    first_attempts = [record for record in records if record.attempt <= 1]  # a retry is meant to run again
+    started = [record for record in first_attempts if record.started is not None]
+    nodes = Counter(record.node for record in started) | logged
+    run_ids = {record.group for record in started}
+    if nodes.total() > 1 and (nodes.total() > _allowed_starts(job, len(nodes)) or len(run_ids) > 1):
         yield Finding(Mishap.TWICE, job.name, fire, f"started on {', '.join(sorted(nodes.elements()))}")
-    if not records and not noted:
+    if not records and not logged:
         yield Finding(Mishap.MISSED, job.name, fire, "there is no record of it", open=True)
-    for record in firsts:
+    for record in first_attempts:
         if record.started is not None:
-            if record.started - fire >= ON_TIME and record.waited_for not in _OWN_TURN:
+            if record.started - fire >= ON_TIME and record.waited_for not in _QUEUED_REASONS:
                 yield Finding(Mishap.LATE, job.name, fire, f"by {(record.started - fire) / SECOND:.1f} s")
         elif record.state is State.SKIPPED:
             yield Finding(Mishap.SKIPPED, job.name, fire, why(record))
         elif record.state is State.MISSED:
             partly = f"it ran on {', '.join(sorted(nodes))}, but not on every node: {record.error}"
             yield Finding(Mishap.MISSED, job.name, fire, partly if nodes else why(record))
-        elif record.state is State.LOST and not noted[record.node]:
+        elif record.state is State.LOST and not logged[record.node]:
             yield Finding(Mishap.MISSED, job.name, fire, f"it was lost on {record.node} before it was seen to start")
-        elif not record.state.final and record.reason not in _OWN_TURN and not noted[record.node]:
+        elif not record.state.final and record.reason not in _QUEUED_REASONS and not logged[record.node]:
             detail = why(record) or f"{record.node} has not started it"
             yield Finding(Mishap.MISSED, job.name, fire, detail, open=True)
 
 
-def _allowed(job: Job, nodes: int) -> int:
+def _allowed_starts(job: Job, nodes: int) -> int:
     """Return how often a fire may start on this many nodes: once on each, up to the count in the job's tags."""
     return min([nodes, *(count for _, count in map(split_count, job.tags.values()) if count is not None)])
 
 
-def silence(starts: Iterable[int], since: int, until: int, now: int) -> int:
-    """Return the longest time (ns) without a start, of those that begin in [since, until)."""
+def silence(starts: Iterable[TimeNs], since: TimeNs, until: TimeNs, now: TimeNs) -> DurationNs:
+    """Return the longest gap between starts. Only gaps that begin in [since, until) count."""
     times = sorted([since, *(start for start in starts if start > since), now])
     return max((after - before for before, after in pairwise(times) if before < until), default=0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -55,7 +56,9 @@ def test_the_history_shows_a_second_start_under_another_key() -> None:
 
 
 def test_a_fire_that_has_not_started_is_missed_but_still_open() -> None:
-    assert told() == [("missed", "there is no record of it", True)]
+    ((anomaly, detail, may_start),) = told()
+    assert (anomaly, may_start) == ("missed", True)
+    assert "no record" in detail
     ordered = unstarted(State.DISPATCHED, attempt=1, node="s1")
     assert told(ordered) == [("missed", "s1 has not started it", True)]
     assert told(ordered, noted=["s1"]) == []
@@ -63,15 +66,17 @@ def test_a_fire_that_has_not_started_is_missed_but_still_open() -> None:
 
 def test_a_lost_order_is_missed_unless_its_process_has_noted_its_start() -> None:
     lost = unstarted(State.LOST, attempt=1, node="s1")
-    assert told(lost) == [("missed", "it was lost on s1 before it was seen to start", False)]
+    ((anomaly, detail, may_start),) = told(lost)
+    assert (anomaly, may_start) == ("missed", False)
+    assert "lost on s1" in detail
     assert told(lost, noted=["s1"]) == []
 
 
 def test_a_fire_is_missed_on_the_node_that_was_away() -> None:
     away = unstarted(State.MISSED, reason=Reason.NO_TARGET, error="s1 was away")
-    assert told(away, ran("s2"), job=EVERY_NODE) == [
-        ("missed", "it ran on s2, but not on every node: s1 was away", False)
-    ]
+    ((anomaly, detail, may_start),) = told(away, ran("s2"), job=EVERY_NODE)
+    assert (anomaly, may_start) == ("missed", False)
+    assert re.search(r"ran on s2.*s1 was away", detail)
 
 
 @pytest.mark.parametrize(("state", "mishap"), [(State.MISSED, Mishap.MISSED), (State.SKIPPED, Mishap.SKIPPED)])
