@@ -1,4 +1,5 @@
-"""What a feature gets from its server, and what it can add to it."""
+"""Defines the interface between a server and its optional features: `Feature` is what a feature adds to the server, and
+`FeatureHost` is what the server offers in return."""
 
 from __future__ import annotations
 
@@ -17,6 +18,7 @@ from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults, HealthCheck, HealthChecks
 from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.kinds import AnyKind
 from dkronpy.storage.catalog.mirror import Mirror
@@ -26,21 +28,21 @@ from dkronpy.storage.store.contract import Store
 
 
 class Feature:
-    """A subclass builds its parts in `__init__`, before the store is open, and sets only what it needs."""
+    """The base of all features. A subclass builds its parts in `__init__`, before the store is open, and may raise
+    StartError there. It only sets the attributes that it needs."""
 
     kinds: ClassVar[Sequence[AnyKind]] = ()
     write_hooks: ClassVar[Sequence[WriteHooks]] = ()
     api_hooks: Sequence[Hooks] = ()
     term_tasks: Sequence[Callable[[Term], TermTask]] = ()
-    """Each makes a task that runs while this server leads."""
+    """Factories of the tasks that run while this server is the leader."""
     holder: Holder | None = None
-    """At most one feature can hold the leader's fires."""
+    """Stops the leader from starting scheduled runs while another cluster is in charge. Only one feature may set it."""
     checks: Sequence[HealthCheck] = ()
     tasks: Sequence[Callable[[], Coroutine[Any, Any, object]]] = ()
-    """Each runs on every server until it is cancelled."""
+    """Background tasks that run on every server until they are cancelled."""
 
     def __init__(self, host: Host) -> None:
-        """Raises StartError."""
         self._host = host
         self.lanes: dict[str, Handler] = {}
         """The handlers for the RPC port, by path."""
@@ -49,10 +51,10 @@ class Feature:
         return ()
 
     async def ready(self) -> None:
-        """Return once the server may serve. The mirror is loaded by then. Raises StartError."""
+        """Wait until the server may serve requests. The store's records are loaded by then. Raises StartError."""
 
     def hindrance(self) -> str | None:
-        """Return why this server may not lead."""
+        """Return why this server must not become the leader, or None."""
         return None
 
     def warnings(self) -> Sequence[str]:
@@ -67,10 +69,10 @@ class Feature:
         """Handle a gossip event."""
 
     def reload(self) -> None:
-        """Handle HUP, after the new settings were applied."""
+        """Handle SIGHUP, after the new settings were applied."""
 
     def wake(self) -> None:
-        """Handle USR1."""
+        """Handle SIGUSR1."""
 
     async def close(self) -> None:
         """Release what the feature holds, after its tasks have ended."""
@@ -81,25 +83,25 @@ Wanted = TypeVar("Wanted", bound=Feature)
 
 @dataclass(frozen=True, kw_only=True)
 class Host:
-    """The server, as its features see it."""
+    """The parts and the current state of the server that its features may use."""
 
     settings: Callable[[], Settings]
     store: Store
-    """Unlike `catalog.store`, it does not copy audit entries to the server's activity log."""
+    """Unlike `catalog.store`, this store does not copy audit events to the server's audit log output."""
     mirror: Mirror
     catalog: Catalog
     history: History
     metrics: Metrics
-    now: Callable[[], int]
-    """Returns the time (ns) that the servers agree on."""
-    local_now: Callable[[], int]
+    now: Callable[[], TimeNs]
+    """Returns the time that the servers agree on. `local_now` reads this machine's clock."""
+    local_now: Callable[[], TimeNs]
 
     dialer: Dialer
     rpc_keys: Keys
     broadcast: Callable[[str, bytes], None]
     """Sends a gossip event."""
     members: Callable[[], Sequence[Member]]
-    """Returns all that gossip knows, also members that run other programs."""
+    """Returns all gossip members. Unlike `nodes`, this includes members that run other programs."""
     nodes: Callable[[], Sequence[Member]]
     targets: Callable[[], Sequence[Member]]
     """Returns the nodes that may get runs from this server, with their limits."""
@@ -107,18 +109,17 @@ class Host:
     leader: Callable[[], str | None]
     leading: Callable[[], bool]
     held: Callable[[], bool]
-    """Returns whether a feature holds the fires, because another scheduler is in charge."""
+    """Returns whether a feature's `holder` has stopped scheduling."""
     resign: Callable[[], None]
     """Gives up the lead, if this server has it."""
     waiting: asyncio.Event
-    """A feature sets this once its `ready` depends on other servers."""
+    """A feature sets this event when its start-up has to wait for other servers."""
 
     checks: HealthChecks
-    """It is complete once all features are built."""
+    """All health checks by name. The mapping is complete once all features are built."""
     faults: Callable[[], Faults]
-    """Returns what makes this node unhealthy."""
+    """Returns only the faults that make this node unhealthy."""
     report: Callable[[], Faults]
-    """Returns all faults of this node."""
     offsets: Callable[[], Mapping[str, float]]
     """Returns the seconds by which each node's clock is ahead. Only the leader knows them."""
     failing_members: Callable[[], Mapping[str, str]]
@@ -132,9 +133,9 @@ class Host:
             self.features.append(feature(self))
         return self.features
 
-    def feature(self, wanted: type[Wanted]) -> Wanted:
+    def feature(self, feature_class: type[Wanted]) -> Wanted:
         """Return a feature that was built earlier."""
         for feature in self.features:
-            if isinstance(feature, wanted):
+            if isinstance(feature, feature_class):
                 return feature
-        raise LookupError(f"the list of features must name {wanted.__name__} before those that need it")
+        raise LookupError(f"the list of features must name {feature_class.__name__} before those that need it")

@@ -1,4 +1,8 @@
-"""Writes the other cluster's records to this store."""
+"""Writes the records of the active cluster to the store of its standby cluster. `liaison.py` fetches them.
+
+Most records are simply overwritten. Users can edit *two-way* records, such as secrets and channels, in either cluster,
+so the newer version wins, and a deletion leaves a marker. *Unseen* jobs were edited here while this cluster was active
+and never reached the other cluster, so they are kept and reported."""
 
 from __future__ import annotations
 
@@ -12,6 +16,7 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.access import ANONYMOUS
 from dkronpy.core.model.job import Job, JobState
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.store.channels import Channels
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
@@ -27,126 +32,126 @@ from dkronpy.storage.catalog.writing import Writer, first_names, guard
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
 
 AT_ONCE: Final = 32
-"""Records that are written at the same time."""
 PAGE: Final = 10_000
-"""Records in a bulletin. A response that takes too long counts as silence."""
+"""Responses are paged, because a response that takes too long would make the other cluster look dead."""
 
 _NEWER_KINDS: Final = frozenset({"backfills", "roles", "views", "deletions"})
 """The kinds that release 0.3.0 does not send."""
 
-_UNREADABLE: Final = "this release can't read {}: upgrade this cluster"
-_TOO_LARGE: Final = "this cluster's store can't hold {}: make it smaller"
-_LOCKED: Final = (
+# These messages say why records can't be copied. `{}` stands for the records' keys.
+_UNREADABLE_MESSAGE: Final = "this release can't read {}: upgrade this cluster"
+_TOO_LARGE_MESSAGE: Final = "this cluster's store can't hold {}: make it smaller"
+_NO_KEY_MESSAGE: Final = (
     "no key of this cluster opens {}: enter the same here, or add the other cluster's key with dkron keyring install"
 )
-_UNSEEN: Final = (
+_UNSEEN_MESSAGE: Final = (
     "the other cluster lacks changes that were made here before it took over, to {}: apply them there, or discard "
     "them with dkron standby follow"
 )
-_DELETED: Final = "the other cluster still has {}, which was deleted here: delete it there too, or enter it here again"
-_AGAIN: Final = "again"
-"""In place of a message: the write has collided with another one."""
+_DELETED_MESSAGE: Final = (
+    "the other cluster still has {}, which was deleted here: delete it there too, or enter it here again"
+)
+_WRITE_CONFLICT: Final = "again"
+"""This result replaces a message if the write has collided with another write, and must be repeated."""
 
 
 class Copier(Writer):
-    """Follows the records of the other cluster from one bulletin to the next."""
+    """Applies sync responses, and remembers between them which records remain to be copied."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], sealing: Sealing) -> None:
         super().__init__(store, mirror, now)
         self._jobs = Jobs(store, mirror, now)
-        self._sealing = sealing
+        self._cipher = sealing
         self.states: dict[str, JobState] = {}
-        """The states of the other cluster that the leader has yet to write, by job. Nobody else writes states."""
-        self._of_old_release = False
+        """The copied job states that remain to be written. They are left to the leader, the only writer of states."""
+        self._is_peer_old = False
         self._kinds = shared_kinds(mirror.keys)
-        self._owners = {CHANNELS.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
+        self._encryption_contexts = {CHANNELS.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
-        """The revision of the other store after which changes are needed; 0 if all records are."""
+        """The revision of the other cluster's store up to which changes were received. 0 requests a full copy."""
         self._needs_keys = False
-        self._known: set[str] = set()
-        """The keys of the other cluster."""
-        self._due: dict[str, str | None] = {}
-        """The records that may differ here, by key; None if the other cluster has no such record."""
+        self._peer_keys: set[str] = set()
+        self._to_copy: dict[str, str | None] = {}
+        """The JSON of the records that may differ here, by key. None means that the other cluster lacks the record."""
 
-    def inquiry(self, stance: Stance) -> Inquiry:
-        """Return the request for the next bulletin."""
-        return Inquiry(stance, self.revision, PAGE, self._needs_keys)
+    def inquiry(self, status: Stance) -> Inquiry:
+        return Inquiry(status, self.revision, PAGE, self._needs_keys)
 
-    async def copy(self, bulletin: Bulletin, mine: Versioned[Pairing]) -> Copied | None:
-        """Write what differs, as long as this cluster's record is `mine`. Return None if it takes another bulletin to
-        complete the copy. Raises StoreError."""
-        if not self._take(bulletin):
+    async def copy(self, response: Bulletin, pairing: Versioned[Pairing]) -> Copied | None:
+        """Write the records that differ. Return None if the copy needs another response. Raises StoreError."""
+        if not self._queue_changes(response):
             return None
-        fence = guard(self._keys.of(PAIRING)(), mine)
-        left: dict[str, list[str]] = {}
-        for part in _parts(self._due):
-            problems = await asyncio.gather(*(self._write(key, fence, mine.value.unseen) for key in part))
-            if _AGAIN in problems:
+        # Each write requires the pairing record to be unchanged, so that nothing is overwritten after a takeover.
+        fence = guard(self._keys.of(PAIRING)(), pairing)
+        keys_by_problem: dict[str, list[str]] = {}
+        for batch in _batches(self._to_copy):
+            problems = await asyncio.gather(*(self._write(key, fence, pairing.value.unseen) for key in batch))
+            if _WRITE_CONFLICT in problems:
                 return None
-            for key, problem in zip(part, problems, strict=True):
+            for key, problem in zip(batch, problems, strict=True):
                 if problem:
-                    left.setdefault(problem, []).append(key)
-        unseen = tuple(key.partition("/")[2] for key in left.get(_UNSEEN, ()))
+                    keys_by_problem.setdefault(problem, []).append(key)
+        unseen = tuple(key.partition("/")[2] for key in keys_by_problem.get(_UNSEEN_MESSAGE, ()))
         await self._delete_jobs(keep=unseen)
-        self._due = {key: self._due[key] for keys in left.values() for key in keys}
+        self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
         if deleted := sorted(self._deleted_only_here()):
-            left[_DELETED] = deleted
-        return Copied(tuple(problem.format(first_names(keys)) for problem, keys in left.items()), unseen)
+            keys_by_problem[_DELETED_MESSAGE] = deleted
+        return Copied(tuple(problem.format(first_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
 
-    def _take(self, bulletin: Bulletin) -> bool:
-        """Note what has changed. Return false if more is to come, or if records were deleted. The keys of all records
-        then show which, or else a whole copy does."""
-        self._of_old_release = bulletin.of_old_release
-        if bulletin.whole:
-            self._known.clear()
-            self._due = {relative_key(self._keys, kind, id): None for kind, id, _ in shared_records(self._mirror)}
-        self._known.update(bulletin.records)
-        self._due.update(bulletin.records)
-        self.revision = bulletin.revision
-        if bulletin.more:
+    def _queue_changes(self, response: Bulletin) -> bool:
+        """Queue the changed records, and return whether all changes are known now."""
+        self._is_peer_old = response.of_old_release
+        if response.whole:
+            self._peer_keys.clear()
+            self._to_copy = {relative_key(self._keys, kind, id): None for kind, id, _ in shared_records(self._mirror)}
+        self._peer_keys.update(response.records)
+        self._to_copy.update(response.records)
+        self.revision = response.revision
+        if response.more:
             return False
-        if bulletin.keys is not None:
-            gone = self._known.difference(bulletin.keys)
-            self._known -= gone
-            self._due.update(dict.fromkeys(gone))
-        complete = len(self._known) == bulletin.total
+        if response.keys is not None:
+            gone = self._peer_keys.difference(response.keys)
+            self._peer_keys -= gone
+            self._to_copy.update(dict.fromkeys(gone))
+        # Responses don't list deletions, but the total reveals them. The next request then asks for all keys, and if
+        # the total still differs, for a full copy.
+        complete = len(self._peer_keys) == response.total
         if not complete and self._needs_keys:
             self.revision = 0
         self._needs_keys = not (complete or self._needs_keys)
         return complete
 
     async def _write(self, key: str, fence: Guard, unseen: Collection[str]) -> str:
-        """Bring one record up to date. Return why it can't be, as a message with a place for keys; "" if it is."""
-        keys, text = self._keys, self._due[key]
+        """Bring one record up to date. Return "", or else the message template that says why that failed."""
+        keys, text = self._keys, self._to_copy[key]
         kind_name, name, rest = keys.split(keys.root + key)
         kind = self._kinds.get(kind_name)
         if kind is None:
-            return _UNREADABLE
+            return _UNREADABLE_MESSAGE
         try:
             new: Any = None if text is None else kind.decode(text)
         except msgspec.DecodeError:
-            return _UNREADABLE
+            return _UNREADABLE_MESSAGE
         id = kind.id(name, rest)
         stored = self._mirror.get(kind, id)
         old = None if stored is None else stored.value
         if kind is keys.state:
             if new is not None or name not in unseen:
-                self.states[name] = self._state(old or JobState(), new or JobState())
+                state = new or JobState()
+                self.states[name] = with_counters(old or JobState(), state) if self._is_peer_old else state
             return ""
         if kind is keys.job:
-            if name in unseen and old is not None and (new is None or (new.since < old.since and _differ(old, new))):
-                return _UNSEEN
+            is_local_newer = old is not None and (new is None or (new.since < old.since and _has_changed(old, new)))
+            if name in unseen and is_local_newer:
+                return _UNSEEN_MESSAGE
             operations = () if new is None else await self._job_operations(old, new)
-        elif self._stays(kind, key, old, new):
+        elif self._should_keep_local(kind, key, old, new):
             return ""
-        elif new is not None and self._is_locked(kind, name, new):
-            return _LOCKED
+        elif new is not None and self._is_undecryptable(kind, name, new):
+            return _NO_KEY_MESSAGE
         else:
-            operations = _replacing(kind, id, old, None if new is None else self._as_copy(kind, new))
+            operations = _replace_operations(kind, id, old, None if new is None else self._as_copy(kind, new))
         return await self._apply([fence, guard(kind.key(id), stored)], operations) if operations else ""
-
-    def _state(self, old: JobState, new: JobState) -> JobState:
-        return with_counters(old, new) if self._of_old_release else new
 
     def _as_copy(self, kind: AnyKind, record: Any) -> Any:
         """Return a record of the other cluster as this one stores it."""
@@ -155,56 +160,56 @@ class Copier(Writer):
             return replace(record, copied=True)
         return replace(record, by=BY) if kind.life_cycle.standby is Standby.TWO_WAY else record
 
-    def _stays(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
-        """Whether what this cluster has (`old`) counts over what the other one has (`new`). None is no record."""
+    def _should_keep_local(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
+        """Return whether the local record `old` wins over the other cluster's record `new`. Either may be None."""
         keys = self._keys
-        if self._of_old_release and kind.name in _NEWER_KINDS:
+        if self._is_peer_old and kind.name in _NEWER_KINDS:
             return True
         if kind.life_cycle.standby is Standby.TWO_WAY:
             if new is None:
-                return old is None or not self._deleted_there(key, old)
-            return new.since <= (self._deleted_here(key) if old is None else old.since)
+                return old is None or not self._is_deleted_at_peer(key, old)
+            return new.since <= (self._local_deletion_time(key) if old is None else old.since)
         if old is None:
             return False
         if kind is keys.of(DELETIONS):
             return not old.copied and (new is None or new.at <= old.at)
         return kind is keys.backfill and new is not None and new.since == old.since and old.cancelled > new.cancelled
 
-    def _deleted_here(self, key: str) -> int:
-        """Return when (ns) people have deleted a record in this cluster; -1 if they have not."""
-        mark = self._mirror.get(DELETIONS, key)
-        return -1 if mark is None or mark.value.copied else mark.value.at
+    def _local_deletion_time(self, key: str) -> TimeNs:
+        """Return when a user deleted the record in this cluster, or -1."""
+        marker = self._mirror.get(DELETIONS, key)
+        return -1 if marker is None or marker.value.copied else marker.value.at
 
     def _deleted_only_here(self) -> Iterator[str]:
         """Yield the keys of the secrets and channels that were deleted here, and that the other cluster still has."""
-        for key, mark in self._mirror.table(DELETIONS).items():
+        for key, marker in self._mirror.table(DELETIONS).items():
             kind, _, name = key.partition("/")
-            needed = kind in self._owners and key in self._known and key not in self._due
-            if needed and not mark.value.copied and self._mirror.get(self._kinds[kind], name) is None:
+            needed = kind in self._encryption_contexts and key in self._peer_keys and key not in self._to_copy
+            if needed and not marker.value.copied and self._mirror.get(self._kinds[kind], name) is None:
                 yield key
 
-    def _deleted_there(self, key: str, record: Any) -> bool:
-        """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it."""
+    def _is_deleted_at_peer(self, key: str, record: Any) -> bool:
+        """Return whether the other cluster has deleted a record that it lacks, as opposed to never having had it."""
         deletion = self._keys.of(DELETIONS)
-        text = self._due.get(relative_key(self._keys, deletion, key))
+        text = self._to_copy.get(relative_key(self._keys, deletion, key))
         return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)
 
-    def _is_locked(self, kind: AnyKind, name: str, record: Any) -> bool:
-        """Whether a record has secrets that no key of this cluster opens."""
-        owner = self._owners.get(kind.name)
+    def _is_undecryptable(self, kind: AnyKind, name: str, record: Any) -> bool:
+        """Return whether a record has secrets that no key of this cluster can decrypt."""
+        owner = self._encryption_contexts.get(kind.name)
         if owner is None or not record.sealed:
             return False
-        return not self._sealing.is_readable(owner.format(name), record.sealed)
+        return not self._cipher.is_readable(owner.format(name), record.sealed)
 
     async def _apply(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> str:
         try:
-            return _AGAIN if await self._commit(guards, operations) is None else ""
+            return _WRITE_CONFLICT if await self._commit(guards, operations) is None else ""
         except TooLarge:
-            return _TOO_LARGE
+            return _TOO_LARGE_MESSAGE
 
     async def _job_operations(self, old: Job | None, new: Job) -> Sequence[Operation]:
-        """A copy keeps the times of the original, so that it has the same fires after a takeover."""
-        if old is not None and new.since <= old.since and not _differ(old, new):
+        """Return the writes that copy a job. The copy keeps its timestamps, so it runs at the same times."""
+        if old is not None and new.since <= old.since and not _has_changed(old, new):
             return []
         before = 0 if old is None else old.since
         if old is None and new.name in self._mirror.states:  # a deleted job had this name
@@ -213,27 +218,29 @@ class Copier(Writer):
         return self._put_revisions([job], BY)
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:
-        """Delete the jobs that the other cluster lacks, dependent ones first. The parent of one to keep stays, too."""
+        """Delete the jobs that the other cluster lacks, dependents first, except `keep` and their ancestors."""
         jobs, prefix = self._mirror.jobs, f"{self._keys.job.name}/"
-        gone = {key.removeprefix(prefix) for key, text in self._due.items() if text is None and key.startswith(prefix)}
+        gone = {
+            key.removeprefix(prefix) for key, text in self._to_copy.items() if text is None and key.startswith(prefix)
+        }
         gone.difference_update(keep)
         while leaves := [name for name in gone if name in jobs and name not in self._mirror.dependents]:
             for name in leaves:
                 await self._jobs.delete(name, by=BY, take=True)
 
 
-def _parts(keys: Iterable[str]) -> Iterator[list[str]]:
-    """Yield the keys in parts that can be written at the same time. All jobs come before their states."""
+def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
+    """Yield the keys in batches that can be written at the same time. All jobs come before their states."""
     for _, of_kind in groupby(sorted(keys), lambda key: key.partition("/")[0]):
-        while part := list(islice(of_kind, AT_ONCE)):
-            yield part
+        while batch := list(islice(of_kind, AT_ONCE)):
+            yield batch
 
 
-def _differ(old: Job, new: Job) -> bool:
+def _has_changed(old: Job, new: Job) -> bool:
     return replace(new, since=old.since) != old
 
 
-def _replacing(kind: AnyKind, id: Any, old: object, new: object) -> Sequence[Operation]:
+def _replace_operations(kind: AnyKind, id: Any, old: object, new: object) -> Sequence[Operation]:
     if new == old:
         return []
     return [Delete(kind.key(id)) if new is None else Put(kind.key(id), encode(new))]

@@ -1,4 +1,4 @@
-"""Connects a server to the other cluster of a pair."""
+"""Builds the parts that pair this cluster with a standby or active cluster, and registers them with the server."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ class StandbyFeature(Feature):
         self.pairings = Pairings(catalog.store, mirror, host.now)
         copier = Copier(host.store, mirror, host.now, catalog.sealing)
         try:
-            self._liaison = Liaison(host.settings(), catalog, self.pairings, copier, host.targets, host.leading)
+            self._replicator = Liaison(host.settings(), catalog, self.pairings, copier, host.targets, host.leading)
         except ValueError as error:
             raise StartError(f"standby-of: {error}") from error
 
         self.api_hooks = [StandbyHooks(mirror, host.settings)]
-        self.holder = StandbyHolder(mirror, self._liaison.find_role, self._liaison.from_other)
+        self.holder = StandbyHolder(mirror, self._replicator.find_role, self._replicator.from_other)
         self.checks = [standby_check(mirror)]
-        self.tasks = [self._liaison.run]
+        self.tasks = [self._replicator.run]
 
     def routes(self, context: Context) -> Iterable[Resource]:
         yield StandbyRoutes(context, self.pairings)
 
     async def close(self) -> None:
-        await self._liaison.close()
+        await self._replicator.close()

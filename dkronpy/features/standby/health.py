@@ -1,10 +1,11 @@
-"""The alarms about a pair of clusters."""
+"""Defines the health check for an active cluster and its standby: a lost link, missing requirements, or a takeover."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.watchdog.cluster_faults import LASTING, sentences, timestamp
 from dkronpy.features.standby.model import Pairing
 from dkronpy.features.standby.store import pairing_of
@@ -18,9 +19,9 @@ def standby_check(mirror: Mirror) -> ClusterCheck:
         pairing = pairing_of(mirror)
         return {} if pairing is None else standby_faults(pairing.value)
 
-    def has_taken_over(of: str, since: int) -> bool:
+    def has_taken_over(alarm: str, since: TimeNs) -> bool:
         pairing = pairing_of(mirror)
-        return pairing is not None and of != "takeover" and pairing.value.turn > since and not pairing.value.standby
+        return pairing is not None and alarm != "takeover" and pairing.value.turn > since and not pairing.value.standby
 
     return ClusterCheck(
         name="standby",

@@ -1,8 +1,8 @@
-"""The states of jobs in a pair of clusters.
+"""Keeps the states of jobs (counters, status, outages) consistent between an active cluster and its standby.
 
-Only the cluster that schedules decides what holds for a job, and who is told. Its standby has copies. But a cluster
-that begins to stand by still finishes its runs. It keeps what they would add to a state apart, as leftovers, and the
-cluster that schedules absorbs those."""
+Only the active cluster changes a job's state and notifies users. The standby holds copies. But a cluster that has just
+become the standby still finishes its runs. It stores their effects on the state separately, as *leftovers*, which the
+active cluster merges and then marks as `absorbed`. All this happens in the leader's *steps* (commits)."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from dkronpy.core.planner.counters import added
 from dkronpy.core.planner.dependents import MAX_MET, trigger_dependent
 from dkronpy.core.planner.seams import Hold
 from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.observer import AlertObserver
 from dkronpy.features.alerts.routing.outages import failing, recovered, timed
 from dkronpy.features.alerts.state.alerts import Alerts
@@ -25,27 +26,27 @@ from dkronpy.features.standby.model import with_shared
 
 @dataclass(slots=True)
 class FromOther:
-    """What the other cluster of a pair has sent, by job. Unlike an inbox, it is passed on to the next board, because a
-    state is only sent when it changes."""
+    """The data from the other cluster that the leader has yet to write, by job. It outlives a reload of the scheduler
+    state, because a job's state is only sent when it changes."""
 
     states: dict[str, JobState] = field(default_factory=dict[str, JobState])
-    """The states of the cluster that schedules."""
+    """The job states that the active cluster has sent."""
     leftovers: dict[str, Leftovers] = field(default_factory=dict[str, Leftovers])
-    """The leftovers of the standby."""
+    """The leftovers that the standby has sent."""
 
 
 class StandbyHold(Hold):
-    """The hold of a loaded board. It is `active` in the cluster that stands by."""
+    """The planner's hook for a pair of clusters. `active` means that scheduling is held: this is the standby."""
 
-    def __init__(self, board: Board, from_other: FromOther, *, active: bool) -> None:
+    def __init__(self, board: Board, updates: FromOther, *, active: bool) -> None:
         self.active = active
         self._board = board
-        self._from_other = from_other
+        self._peer_updates = updates
         self._own_leftovers = [name for name, state in board.states.items() if state.leftovers is not None]
         """Jobs that have leftovers from when this cluster stood by."""
 
-    def plan(self, step: Step, now: int) -> None:
-        """Absorb leftovers: first those from when this cluster stood by, then the other one's."""
+    def plan(self, step: Step, now: TimeNs) -> None:
+        """Merge leftovers: first this cluster's own, from when it was the standby, and then the other cluster's."""
         if self.active:
             return
         board = self._board
@@ -53,27 +54,28 @@ class StandbyHold(Hold):
             state = board.state(name := self._own_leftovers.pop())
             if state.leftovers is not None:
                 step.set_state(board.states, name, replace(state, leftovers=None))
-                _absorb(board, step, name, state.leftovers, now)
-        while self._from_other.leftovers and step.room(1 + MAX_MET):
-            _absorb(board, step, *self._from_other.leftovers.popitem(), now)
+                _merge_leftovers(board, step, name, state.leftovers, now)
+        while self._peer_updates.leftovers and step.room(1 + MAX_MET):
+            _merge_leftovers(board, step, *self._peer_updates.leftovers.popitem(), now)
 
     def finish(self, step: Step) -> None:
         if self.active:
-            _keep_to_copies(self._board, step, self._from_other.states)
+            _finish_standby_step(self._board, step, self._peer_updates.states)
 
 
 # ---- The standby.
 
 
-def _keep_to_copies(board: Board, step: Step, copies: dict[str, JobState]) -> None:
+def _finish_standby_step(board: Board, step: Step, copies: dict[str, JobState]) -> None:
     """End a step of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
-    step.spent.clear()  # the other cluster deletes these jobs when it learns that they have succeeded
+    step.spent.clear()  # run-once jobs are deleted by the active cluster, when it learns of their success
     for name, before in step.former_states.items():
         after = board.states.get(name)
         if after is not None and after.purge <= before.purge:
-            leftovers = _leftovers(before, after, board.now)
+            leftovers = _extend_leftovers(before, after, board.now)
             step.set_state(board.states, name, replace(with_shared(after, before), leftovers=leftovers))
-    while copies and not board.backlogs and step.room(1):  # the adoption of a deletion would undo a copy
+    # Wait until the leader has applied all job edits (`backlogs`), because applying a deletion would undo a copy.
+    while copies and not board.backlogs and step.room(1):
         name, copy = copies.popitem()
         state = with_shared(old := board.state(name), copy)
         if state.leftovers == state.absorbed:
@@ -82,21 +84,22 @@ def _keep_to_copies(board: Board, step: Step, copies: dict[str, JobState]) -> No
             step.set_state(board.states, name, state)
 
 
-def _leftovers(before: JobState, after: JobState, now: int) -> Leftovers | None:
-    """Return a job's leftovers with what runs have changed between two of its states."""
-    kept = before.leftovers
-    own = JobState() if kept is None else kept.state
+def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Leftovers | None:
+    """Return the job's leftovers, extended by what its runs have changed from `before` to `after`."""
+    previous = before.leftovers
+    own = JobState() if previous is None else previous.state
     new = added(own, after, before) if after.ended_count > before.ended_count else own
     if after.status_group > before.status_group and after.status_group >= own.status_group:
         new = _with_status(new, after)
     if after.outage is not None and (before.outage is None or after.outage.noticed != before.outage.noticed):
         new = replace(new, outage=after.outage)
+    # `met` lists the runs of parent jobs that count towards this job's next run.
     met = (*own.met, *(run for run in after.met if run not in before.met))
     new = replace(new, met=met[-MAX_MET:], spent=own.spent or after.spent > before.spent)
     if new == own:
-        return kept
-    if kept is not None:
-        return Leftovers(kept.since, kept.changes + 1, new)
+        return previous
+    if previous is not None:
+        return Leftovers(previous.since, previous.changes + 1, new)
     return Leftovers(now if before.absorbed is None else max(now, before.absorbed.since + 1), 1, new)
 
 
@@ -104,16 +107,16 @@ def _with_status(state: JobState, source: JobState) -> JobState:
     return replace(state, status=source.status, status_group=source.status_group, check=source.check)
 
 
-# ---- The cluster that schedules.
+# ---- The active cluster.
 
 
-def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int) -> None:
-    """Add to a job's state what it lacks of its leftovers."""
+def _merge_leftovers(board: Board, step: Step, name: str, leftovers: Leftovers, now: TimeNs) -> None:
+    """Add the part of the leftovers to the job's state that was not merged before. They may arrive repeatedly."""
     job, state = board.jobs.get(name), board.state(name)
-    known = state.absorbed
-    if job is None or leftovers.since < job.created or (known is not None and leftovers.version <= known.version):
+    merged = state.absorbed
+    if job is None or leftovers.since < job.created or (merged is not None and leftovers.version <= merged.version):
         return
-    new, old = leftovers.state, known.state if known is not None and known.since == leftovers.since else JobState()
+    new, old = leftovers.state, merged.state if merged is not None and merged.since == leftovers.since else JobState()
     state, works = added(state, new, old), False
     if new.status_group > old.status_group and new.status_group >= state.status_group:
         state, works = _with_status(state, new), new.status is JobStatus.SUCCESS
@@ -132,9 +135,9 @@ def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int)
 
 
 def _with_outage(alerts: Alerts, name: str, state: JobState, new: JobState, old: JobState, *, works: bool) -> JobState:
-    """Return the job's state with the problem by which its leftovers have changed from `old` to `new`. With `works`,
-    they have brought its newest run, a success. As for runs of this cluster, the failure of an older run is told, but
-    leaves a job that works as it is."""
+    """Record the failure or recovery by which the leftovers have changed from `old` to `new`. `works` says that they
+    contain the job's newest run, and that it succeeded. The failure of an older run is reported, but doesn't leave a
+    working job broken."""
     if (outage := new.outage) is not None and outage != old.outage:
         if outage.problem is Problem.UNUSUAL or outage.last > state.status_group:
             works = False

@@ -1,11 +1,12 @@
-"""The leader of a standby. Its board gets no fires, so it only finishes the runs that this cluster has decided.
+"""Keeps the leader of a standby cluster from starting scheduled runs, and carries out changes of the cluster's role.
 
-When the cluster's role changes, the leader loads a new board. After a takeover, its cursor is that of the other
-cluster, so the fires since then are caught up as after any outage, and the messages that were due are made."""
+When the role changes, the leader reloads its scheduler state. A takeover adopts the other cluster's *cursor* (the time
+up to which scheduled runs were handled), so later runs and notifications are caught up as after any downtime."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 
 import msgspec
 
@@ -22,57 +23,57 @@ from dkronpy.storage.catalog.writing import guard
 from dkronpy.storage.store.contract import Conflict, Put, StoreError
 
 
+@dataclass(eq=False, repr=False)
 class StandbyHolder(Holder):
-    """Holds the fires while this cluster stands by. `find_role` records whether it does."""
-
-    def __init__(self, mirror: Mirror, find_role: Callable[[], Awaitable[None]], from_other: FromOther) -> None:
-        self._mirror = mirror
-        self._find_role = find_role
-        self._from_other = from_other
+    _mirror: Mirror
+    _determine_role: Callable[[], Awaitable[None]]
+    """Finds out whether this cluster is the standby, and stores the result."""
+    _peer_updates: FromOther
 
     @property
     def reason(self) -> str:
         return "as a standby" if is_dormant(self._mirror) else ""
 
     async def check(self) -> None:
-        await self._find_role()
+        await self._determine_role()
 
     def attach(self, board: Board, *, held: bool) -> None:
-        board.hold = StandbyHold(board, self._from_other, active=held)
+        board.hold = StandbyHold(board, self._peer_updates, active=held)
         self.changed(board, ())
 
     def changed(self, board: Board, changes: Sequence[Change]) -> bool:
-        mine = pairing_of(self._mirror)
-        board.hold.backfills = () if mine is None else mine.value.backfilling
-        return mine is not None and mine.value.pending and any(change.kind == PAIRING.name for change in changes)
+        pairing = pairing_of(self._mirror)
+        board.hold.backfills = () if pairing is None else pairing.value.backfilling
+        return pairing is not None and pairing.value.pending and any(change.kind == PAIRING.name for change in changes)
 
     def must_switch(self, board: Board) -> bool:
-        """Whether the role has changed, and the board has finished what belongs to the old one."""
-        if (mine := pairing_of(self._mirror)) is None or not mine.value.pending:
+        """Return whether the role has changed, and the leader has finished the work of the old role."""
+        if (pairing := pairing_of(self._mirror)) is None or not pairing.value.pending:
             return False
-        copying = board.hold.active and self._from_other.states
+        copying = board.hold.active and self._peer_updates.states
         return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
 
     async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
-        """Take up a new role, before the board is loaded. Raises Deposed."""
+        """Commit a pending change of role, before the scheduler state is loaded. A failure ends the leadership."""
         mirror, keys = resources.mirror, resources.keys
-        while (mine := pairing_of(mirror)) is not None and mine.value.pending:
-            new = msgspec.structs.replace(mine.value, pending=False)
+        while (pairing := pairing_of(mirror)) is not None and pairing.value.pending:
+            new = msgspec.structs.replace(pairing.value, pending=False)
             old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
             operations: list[Put] = []
             if not new.standby:
-                if self._from_other.states:
-                    return  # only the board of a standby writes them
-                if not _all_adopted(mirror):
-                    return  # a copy that is adopted later would owe the fires since the other cluster wrote it
+                if self._peer_updates.states:
+                    return  # copied job states must be written first, which only a standby does
+                if not _has_loaded_all_jobs(mirror):
+                    # A copied job that the leader only loaded after the takeover would repeat all runs since its edit.
+                    return
                 cursor = Cursor(*new.position(old), old.commit + 1, notified=new.notified or old.notified)
                 operations.append(Put(keys.cursor(), encode(cursor)))
-            elif not new.copied:  # the states are still those of this cluster
+            elif not new.copied:  # nothing was copied yet, so the job states are still this cluster's own
                 new = msgspec.structs.replace(new, notified=old.notified)
             operations.append(Put(keys.of(PAIRING)(), encode(new)))
             seen = mirror.revision
             try:
-                guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), mine)]
+                guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), pairing)]
                 await mirror.reached(await resources.store.commit(guards, operations))
             except Conflict as conflict:
                 if conflict.key == keys.epoch():
@@ -82,6 +83,6 @@ class StandbyHolder(Holder):
                 raise Deposed(f"can't switch between scheduling and standing by: {error}") from error
 
 
-def _all_adopted(mirror: Mirror) -> bool:
+def _has_loaded_all_jobs(mirror: Mirror) -> bool:
     states = mirror.states
     return all(name in states and states[name].value.adopted == job.value.since for name, job in mirror.jobs.items())

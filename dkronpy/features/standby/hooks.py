@@ -1,4 +1,4 @@
-"""What changes in the core's routes while the cluster stands by."""
+"""Adapts the HTTP API of a standby cluster: it refuses changes that belong to the active cluster, and looks paused."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from dkronpy.core.model.records import Pause
 from dkronpy.features.standby.store import is_dormant, pairing_of
 from dkronpy.storage.catalog.mirror import Mirror
 
-_COPIED: Final = frozenset([
+_REPLICATED_RESOURCES: Final = frozenset([
     "jobs", "apply", "restore", "untagged", "links", "silences", "take", "calendars", "groups", "settings",
     "pause", "unpause",
 ])  # fmt: skip
-"""The subjects of paths under which requests change what a standby copies, or start runs."""
-_LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
-"""Requests among those that a standby takes: they concern its own runs, or cancel a backfill."""
+"""Requests to these resources start runs, or change records that the next copy would overwrite."""
+_LOCAL_REQUEST_PATTERN: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
+"""These requests are allowed nevertheless, because they concern the standby's own runs or cancel a backfill."""
 
 
 class StandbyHooks(Hooks):
@@ -31,11 +31,11 @@ class StandbyHooks(Hooks):
         self._settings = settings
 
     def check_write(self, request: web.Request) -> None:
-        """Raise Problem 409 if this change belongs to the cluster that schedules, and this one stands by."""
+        """Refuse the request with status 409 if this is the standby, and the change belongs to the active cluster."""
         if not self.dormant() or (resource := request.match_info.route.resource) is None:
             return
         path = resource.canonical
-        if subject_of(path) in _COPIED and not _LOCAL.search(f"{request.method} {path}"):
+        if subject_of(path) in _REPLICATED_RESOURCES and not _LOCAL_REQUEST_PATTERN.search(f"{request.method} {path}"):
             other = next(iter(self._settings().standby_of), "the other one")
             raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
 
@@ -43,7 +43,7 @@ class StandbyHooks(Hooks):
         return is_dormant(self._mirror)
 
     def pause(self) -> Pause | None:
-        """To people, a standby is paused."""
+        """Return the pause that users see while this cluster is the standby."""
         if (pairing := pairing_of(self._mirror)) is None or not pairing.value.standby:
             return None
         return Pause(pairing.value.since, reason="this cluster stands by for another one", by=pairing.value.by)

@@ -1,4 +1,4 @@
-"""The records that each cluster of a pair keeps in its store."""
+"""Declares the kinds of records that an active cluster and its standby each keep in their store."""
 
 from __future__ import annotations
 
@@ -11,6 +11,6 @@ from dkronpy.storage.catalog.kinds import OnDelete, Quoted, Single
 
 PAIRING: Final = Single("standby", Pairing, replace(LOCAL, job=OnDelete.KEPT))
 DELETIONS: Final = Quoted("deletions", Deletion, replace(SHARED, channel=OnDelete.KEPT))
-"""The name of a deletion is the key of the deleted record, without the keyspace."""
+"""Each marker of a deletion is named after the deleted record's key, without the cluster's key prefix."""
 
 KINDS: Final = (PAIRING, DELETIONS)

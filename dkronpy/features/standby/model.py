@@ -1,5 +1,5 @@
-"""Two clusters, of which one schedules and the other stands by: the record that each keeps, and what they tell each
-other."""
+"""Defines the records and sync messages of a pair of clusters: the active cluster schedules jobs, and the standby
+copies them so that it can take over. A leader's *cursor* says up to which time it has handled all scheduled runs."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import msgspec
 
 from dkronpy.core.model.job import Job, JobState, Leftovers
 from dkronpy.core.model.records import Cursor
+from dkronpy.core.values.units import TimeNs
 
 BY: Final = "standby"
-"""The author of copies, and of switches that nobody has asked for."""
+"""The audit log names this author for copied records and for automatic changes of role."""
 MAX_UNSEEN: Final = 500
-"""The most names in `Pairing.unseen`."""
 
 
 class Promotion(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -25,58 +25,60 @@ class Promotion(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A cluster's part in a pair. Times in ns."""
+    """A cluster's stored role in a pair, which the user `by` gave it at the time `since`."""
 
     id: str
-    """Random. It tells this cluster from one that is set up later at the same address."""
+    """A random id, which tells this cluster from another that is later set up at the same address."""
     other: str = ""
     """The id of the cluster with which this one shares its jobs; empty if there is none yet."""
     standby: bool = False
-    since: int = 0
+    since: TimeNs = 0
     by: str = ""
     pending: bool = False
     """Whether the leader has yet to act on a change of `standby`."""
-    turn: int = 0
-    """The time of the newest takeover that this cluster knows. If both schedule, the one with the later turn stays."""
+    turn: TimeNs = 0
+    """The time of the newest takeover that this cluster knows of. If both are active, the later `turn` wins."""
     unplanned: bool = False
-    """Whether this cluster has taken over without stopping the other, and that is still news."""
+    """Whether this cluster took over without stopping the other cluster, and the alarm about that is still open."""
     asked: Promotion | None = None
-    copied: int = 0
+    """A user's pending request to take over."""
+    copied: TimeNs = 0
     """When the newest complete copy was made, by the other cluster's clock."""
-    decided: tuple[int, str] = (0, "")
-    """The other cluster had then decided every fire up to this (time, job)."""
-    notified: int = 0
-    """The `Cursor.notified` that belongs to a standby's states. Its own cursor moves with the messages about its
-    alarms."""
+    decided: tuple[TimeNs, str] = (0, "")
+    """The other cluster's cursor at that copy, as (time, job)."""
+    notified: TimeNs = 0
+    """The id of the last notification batch that the copied job states reflect. A standby can't use its own
+    `Cursor.notified` for this, because notifications about its own alarms advance that."""
     backfilling: tuple[str, ...] = ()
-    """Jobs whose backfills have runs in flight in the other cluster. They wait here."""
+    """The jobs whose backfills have runs in flight in the other cluster, and must therefore wait here."""
     unseen: tuple[str, ...] = ()
     """Jobs that were written here after the other cluster's last copy. Older versions don't replace them."""
     trouble: str = ""
-    """Why the pair does not work."""
+    """The reason why the two clusters are not in sync, or ""."""
     missing: tuple[str, ...] = ()
-    """What would go wrong after a takeover."""
+    """Warnings about what this standby lacks for running the jobs after a takeover."""
 
     @property
     def dormant(self) -> bool:
-        """Whether the leader must not take up fires."""
+        """Whether the leader must not start scheduled runs."""
         return self.standby or self.pending
 
-    def position(self, cursor: Cursor | None) -> tuple[int, str]:
-        """Return the (time, job) up to which one of the two clusters has decided every fire. `cursor` is this one's."""
+    def position(self, cursor: Cursor | None) -> tuple[TimeNs, str]:
+        """Return the (time, job) up to which either cluster has handled all scheduled runs, given the local cursor."""
         if cursor is None:
             return self.decided
+        # A sweep is an earlier period on which the leader is still catching up.
         return max(self.decided, min([(cursor.time, cursor.job), *((s.start, s.job) for s in cursor.sweeps)]))
 
 
 class Stance(msgspec.Struct, frozen=True, gc=False):
-    """What a cluster says about itself. The fields are those of `Pairing`."""
+    """The part of a cluster's `Pairing` that it sends to the other cluster. `schedules` means that it is active."""
 
     id: str
     other: str
     schedules: bool
-    turn: int
-    copied: int
+    turn: TimeNs
+    copied: TimeNs
 
     @classmethod
     def of(cls, pairing: Pairing) -> Stance:
@@ -84,48 +86,48 @@ class Stance(msgspec.Struct, frozen=True, gc=False):
 
 
 class Inquiry(msgspec.Struct, frozen=True, gc=False):
-    """What a leader sends to the other cluster. It wants the records that have changed `after` this revision of the
-    other's store: all with 0, and none with None."""
+    """A leader's request to the other cluster. `stance` is the sender's status. It asks for the records that changed
+    `after` this revision of the other store: 0 means all records, and None means no records."""
 
     stance: Stance
     after: int | None = None
     most: int = 0
-    """About how many records the response may have; 0: any number."""
+    """The approximate page size in records, or 0 for no limit."""
     keys: bool = False
-    """Whether it also wants the keys of all records, to find those that were deleted."""
+    """Whether the response should list the keys of all records, so that deletions can be found."""
 
 
 class Cancellation(msgspec.Struct, frozen=True, gc=False):
-    """Says who has cancelled the job's backfill with this `since`."""
+    """Says which user has cancelled a backfill. `job` and `since` identify the backfill."""
 
     job: str
-    since: int
+    since: TimeNs
     by: str
 
 
 class Bulletin(msgspec.Struct, frozen=True, gc=False):
-    """The response to an inquiry, as of `now` (ns) and this `revision` of the store."""
+    """The response to a sync request, as of `now` and this `revision` of the store. `stance` is the sender's status."""
 
     stance: Stance
     stopped: bool
-    """Whether it stands by and its leader knows, so that `decided` is final."""
-    decided: tuple[int, str]
-    now: int
+    """Whether the sender's leader has stopped scheduling, so that its cursor `decided` is final."""
+    decided: tuple[TimeNs, str]
+    now: TimeNs
     revision: int = 0
     records: dict[str, str] = {}
-    """The JSON of the records, by their key without the keyspace."""
+    """The JSON of the records, by their key without the cluster's key prefix."""
     whole: bool = False
-    """Whether the records begin with the oldest."""
+    """Whether this is the first page of a full copy."""
     total: int = 0
-    """The number of all records. It shows that some were deleted."""
+    """The number of all replicated records. The receiver detects deletions by it."""
     more: bool = False
     """Whether records after `revision` are left for the next response."""
     keys: list[str] | None = None
-    """The keys of all records, if the inquiry has asked for them."""
-    notified: int | None = None
-    """The `Cursor.notified` that belongs to the states."""
+    """The keys of all records, if the request has asked for them."""
+    notified: TimeNs | None = None
+    """The id of the last notification batch that the job states reflect."""
     leftovers: dict[str, Leftovers] = {}
-    """The leftovers of a standby, by job."""
+    """The results of the runs that ended after the sender became the standby, by job."""
     backfilling: tuple[str, ...] = ()
     """Jobs whose backfills have runs in flight in a standby."""
     cancellations: tuple[Cancellation, ...] = ()
@@ -133,43 +135,42 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def of_old_release(self) -> bool:
-        """Whether it comes from release 0.3.0, which knows fewer kinds of records, and only the counters of states."""
+        """Whether the sender is release 0.3.0, which sends fewer kinds of records, and only counters as states."""
         return self.notified is None
 
 
 class Deletion(msgspec.Struct, frozen=True, gc=False):
-    """Marks that a record which people can write in either cluster was deleted `at` a time (ns). Without it, a deleted
-    record would look like one that the cluster has never had."""
+    """Marks the deletion of a record that users can write in either cluster. Without the marker, a deleted record would
+    look as if the cluster had never had it."""
 
-    at: int
+    at: TimeNs
     copied: bool = False
     """Whether the record was deleted in the other cluster."""
 
 
-def gives_way(mine: Pairing, theirs: Stance) -> bool:
-    """Whether this cluster must stop scheduling, because one that has its jobs has taken over, or is about to."""
-    return not mine.standby and theirs.schedules and theirs.other == mine.id and theirs.turn > mine.turn
+def gives_way(pairing: Pairing, peer: Stance) -> bool:
+    """Return whether this cluster must stop scheduling, because its standby has taken over or is about to."""
+    return not pairing.standby and peer.schedules and peer.other == pairing.id and peer.turn > pairing.turn
 
 
-def stood_down(mine: Pairing, theirs: Stance, jobs: Iterable[Job], now: int) -> Pairing:
-    """Return the record of a cluster with these jobs that gives way."""
-    unseen = tuple(job.name for job in jobs if job.since > theirs.copied)[:MAX_UNSEEN]
+def stood_down(pairing: Pairing, peer: Stance, jobs: Iterable[Job], now: TimeNs) -> Pairing:
+    """Return the pairing record with which an active cluster becomes the standby."""
+    unseen = tuple(job.name for job in jobs if job.since > peer.copied)[:MAX_UNSEEN]
     return Pairing(
-        mine.id,
-        theirs.id,
+        pairing.id,
+        peer.id,
         standby=True,
         since=now,
         by=BY,
         pending=True,
-        turn=theirs.turn,
-        decided=mine.decided,
+        turn=peer.turn,
+        decided=pairing.decided,
         unseen=unseen,
     )
 
 
 def with_shared(state: JobState, source: JobState) -> JobState:
-    """Return a job's state with the part of another one that both clusters have alike. That is everything but how far
-    a cluster's own leader has got."""
+    """Return `source` with the fields of `state` that aren't replicated, as they track the local leader's progress."""
     return msgspec.structs.replace(
         source,
         adopted=state.adopted,
@@ -184,9 +185,8 @@ def with_shared(state: JobState, source: JobState) -> JobState:
 
 
 def with_counters(state: JobState, source: JobState) -> JobState:
-    """Return a job's state with the part of another one that release 0.3.0 sends. An outage is dropped once the job has
-    succeeded there."""
-    over = state.outage is not None and state.outage.since < (source.last_success or 0)
+    """Copy the fields that release 0.3.0 sends from `source` to `state`. Drop an outage if the job succeeded since."""
+    has_recovered = state.outage is not None and state.outage.since < (source.last_success or 0)
     return msgspec.structs.replace(
         state,
         success_count=source.success_count,
@@ -198,6 +198,6 @@ def with_counters(state: JobState, source: JobState) -> JobState:
         status=source.status,
         met=source.met,
         spent=source.spent,
-        outage=None if over else state.outage,
-        flapping=None if over else state.flapping,
+        outage=None if has_recovered else state.outage,
+        flapping=None if has_recovered else state.flapping,
     )

@@ -1,4 +1,4 @@
-"""The API of the other cluster."""
+"""Sends sync requests to the HTTP API of the other cluster in a pair of an active and a standby cluster."""
 
 from __future__ import annotations
 
@@ -14,11 +14,10 @@ from dkronpy.features.standby.model import Bulletin, Inquiry
 from dkronpy.features.standby.rules import UNSET, Setback
 
 TIMEOUT: Final = 3.0
-"""Seconds that a server has to answer."""
 
 
 class Partner:
-    """The servers at `urls`. For https, the environment names the certificates, as for commands."""
+    """A client for the servers at `urls`. It reads TLS certificates from the environment, as `dkron` commands do."""
 
     def __init__(self, urls: Sequence[str], token: str) -> None:
         """Raises ValueError if the token or the certificates are invalid."""
@@ -28,26 +27,27 @@ class Partner:
         for server in self._servers:
             await server.close()
 
-    async def exchange(self, inquiry: Inquiry) -> Bulletin | Setback:
-        """Ask the server that answered last, and if that fails, all others. The cluster is silent if all are."""
+    async def exchange(self, request: Inquiry) -> Bulletin | Setback:
+        """Send the request to the server that responded last, and if that fails, to all other servers."""
         if not self._servers:
             return UNSET
         first, *others = self._servers
-        if isinstance(answer := await _ask(first, inquiry), Bulletin):
-            return answer
-        setbacks = [answer]
-        answers = await asyncio.gather(*(_ask(server, inquiry) for server in others))
-        for server, answer in zip(others, answers, strict=True):
-            if isinstance(answer, Bulletin):
+        if isinstance(response := await _request_sync(first, request), Bulletin):
+            return response
+        failures = [response]
+        responses = await asyncio.gather(*(_request_sync(server, request) for server in others))
+        for server, response in zip(others, responses, strict=True):
+            if isinstance(response, Bulletin):
                 self._servers.sort(key=lambda one: one is not server)
-                return answer
-            setbacks.append(answer)
-        return min(setbacks, key=lambda setback: setback.silent)
+                return response
+            failures.append(response)
+        # The cluster only counts as down if all its servers seem to be, so any other failure takes precedence.
+        return min(failures, key=lambda failure: failure.silent)
 
 
-async def _ask(server: AsyncTransport, inquiry: Inquiry) -> Bulletin | Setback:
+async def _request_sync(server: AsyncTransport, request: Inquiry) -> Bulletin | Setback:
     try:
-        body, _, _ = await server.request("POST", "/v1/standby/exchange", body=msgspec.to_builtins(inquiry))
+        body, _, _ = await server.request("POST", "/v1/standby/exchange", body=msgspec.to_builtins(request))
         return msgspec.convert(body, Bulletin)
     except Untrusted as error:
         return Setback(str(error))

@@ -1,4 +1,7 @@
-"""What a leader makes of the other cluster's response, or of its silence. No I/O, no clock."""
+"""Decides how a cluster's role (active or standby) changes after a sync with the other cluster succeeds or fails.
+
+A *promotion* (`Pairing.asked`) is a user's request that the standby take over. `turn` is the time of the newest
+takeover. The module does no I/O and reads no clock."""
 
 from __future__ import annotations
 
@@ -10,22 +13,21 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import Candidates
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.standby.model import BY, Bulletin, Pairing, Stance, gives_way
 from dkronpy.storage.catalog.writing import first_names
 
 LONGEST_ROUND: Final = 8 * SECOND
-"""If two attempts are further apart (ns), this server was frozen or overloaded, which is not the other's silence."""
+"""A longer gap between two attempts means that this server was frozen or overloaded, so the excess isn't downtime."""
 GRACE: Final = 5 * SECOND
-"""How long (ns) a promotion waits for a silent cluster, which may only be changing its leader."""
+"""How long a promotion waits for a cluster that doesn't respond, because it may only be changing its leader."""
 NEWS: Final = 60 * SECOND
-"""For how long (ns) an unplanned takeover is an alarm at least."""
 
-_FOLLOW: Final = "dkron standby follow replaces the jobs of this cluster with those of the other"
+_FOLLOW_HINT: Final = "dkron standby follow replaces the jobs of this cluster with those of the other"
 
 
 class Setback(NamedTuple):
-    """Why an exchange was of no use. Only if it is `silent` is there reason to think that nobody schedules."""
+    """The reason why a sync failed. Only `is_peer_down` suggests that no cluster is scheduling jobs."""
 
     text: str
     silent: bool = False
@@ -35,21 +37,21 @@ UNSET: Final = Setback("standby-of is not set, so this cluster can't reach the o
 
 
 class Copied(NamedTuple):
-    """The result of a complete copy. The fields are those of `Pairing`."""
+    """The result of a complete copy. `Pairing` describes the fields."""
 
     missing: tuple[str, ...] = ()
     unseen: tuple[str, ...] = ()
 
 
 class Silence:
-    """How long the other cluster has been silent while this server kept asking."""
+    """Measures how long the other cluster has been down while this server kept polling it."""
 
     def __init__(self) -> None:
-        self.lasted = 0
-        self._last: int | None = None
+        self.lasted: DurationNs = 0
+        self._last: TimeNs | None = None
 
-    def note(self, clock: int, *, silent: bool) -> None:
-        """Add an attempt that has ended at this time (monotonic, ns)."""
+    def note(self, clock: TimeNs, *, silent: bool) -> None:
+        """Record an attempt that ended at the monotonic time `clock`."""
         if silent and self._last is not None:
             self.lasted += min(clock - self._last, LONGEST_ROUND)
         else:
@@ -57,82 +59,83 @@ class Silence:
         self._last = clock if silent else None
 
 
-def claim(mine: Pairing, now: int) -> Stance:
-    """Return what to tell the other cluster. One that is to take over says that it has, so that the other stops."""
-    stance = Stance.of(mine)
-    return stance if mine.asked is None else replace(stance, schedules=True, turn=max(now, mine.turn + 1))
+def claim(pairing: Pairing, now: TimeNs) -> Stance:
+    """Return the status to send. A standby that is being promoted claims to be active, so that its peer stops."""
+    status = Stance.of(pairing)
+    return status if pairing.asked is None else replace(status, schedules=True, turn=max(now, pairing.turn + 1))
 
 
-def objection(mine: Pairing, theirs: Stance) -> Setback | None:
-    """Return why the cluster that has answered doesn't make a pair with this one, if it doesn't."""
-    if theirs.id == mine.id:
-        return Setback(f"standby-of names this cluster, or one that was restored from the same backup. {_FOLLOW}")
-    if mine.standby and mine.other not in ("", theirs.id):
+def objection(pairing: Pairing, peer: Stance) -> Setback | None:
+    """Return why the responding cluster is not this cluster's peer, or None if it is."""
+    if peer.id == pairing.id:
+        return Setback(f"standby-of names this cluster, or one that was restored from the same backup. {_FOLLOW_HINT}")
+    if pairing.standby and pairing.other not in ("", peer.id):
         text = "the cluster at standby-of is not the one whose jobs this one has, so nothing is copied"
-        return Setback(f"{text}. dkron standby promote --force runs the jobs here; {_FOLLOW}", not theirs.schedules)
-    if not mine.standby and theirs.schedules and not gives_way(mine, theirs):
-        return Setback(f"both clusters schedule, and neither is a copy of the other. {_FOLLOW}")
+        return Setback(f"{text}. dkron standby promote --force runs the jobs here; {_FOLLOW_HINT}", not peer.schedules)
+    if not pairing.standby and peer.schedules and not gives_way(pairing, peer):
+        return Setback(f"both clusters schedule, and neither is a copy of the other. {_FOLLOW_HINT}")
     return None
 
 
-def wants_copy(mine: Pairing, theirs: Stance) -> bool:
-    """Whether the other cluster has the jobs that count: it schedules, or has just stopped for this one."""
-    return mine.standby and (theirs.schedules or (mine.asked is not None and theirs.turn > mine.turn))
+def wants_copy(pairing: Pairing, peer: Stance) -> bool:
+    """Return whether the peer's jobs are authoritative: it is active, or has just stopped for a promotion here."""
+    return pairing.standby and (peer.schedules or (pairing.asked is not None and peer.turn > pairing.turn))
 
 
-def answered(mine: Pairing, bulletin: Bulletin, copied: Copied | None, now: int) -> Pairing:
-    """Return the record after a response without an objection. `copied` is None unless a copy was wanted."""
-    theirs = bulletin.stance
-    mine = replace(mine, backfilling=bulletin.backfilling)
-    if not mine.standby:
-        return replace(mine, trouble="", unplanned=mine.unplanned and now - mine.since < NEWS)
+def answered(pairing: Pairing, response: Bulletin, copied: Copied | None, now: TimeNs) -> Pairing:
+    """Return the pairing record after a valid response. `copied` is None if nothing had to be copied."""
+    peer = response.stance
+    pairing = replace(pairing, backfilling=response.backfilling)
+    if not pairing.standby:
+        return replace(pairing, trouble="", unplanned=pairing.unplanned and now - pairing.since < NEWS)
     if copied is not None:
-        mine = replace(mine, other=theirs.id, copied=bulletin.now, decided=bulletin.decided, **copied._asdict())
-        mine = mine if bulletin.notified is None else replace(mine, notified=bulletin.notified)
-    if theirs.schedules:
-        return replace(mine, trouble="", turn=max(mine.turn, theirs.turn))
-    if mine.asked is None:
-        return replace(mine, trouble="both clusters stand by, so no job runs: enter dkron standby promote on one")
-    if not bulletin.stopped:
-        return mine
-    return _taken_over(replace(mine, other=theirs.id, turn=max(mine.turn, theirs.turn)), now)
+        pairing = replace(pairing, other=peer.id, copied=response.now, decided=response.decided, **copied._asdict())
+        pairing = pairing if response.notified is None else replace(pairing, notified=response.notified)
+    if peer.schedules:
+        return replace(pairing, trouble="", turn=max(pairing.turn, peer.turn))
+    if pairing.asked is None:
+        return replace(pairing, trouble="both clusters stand by, so no job runs: enter dkron standby promote on one")
+    # Take over only once the peer's leader has stopped, so that no job runs in both clusters.
+    if not response.stopped:
+        return pairing
+    return _take_over(replace(pairing, other=peer.id, turn=max(pairing.turn, peer.turn)), now)
 
 
-def unanswered(mine: Pairing, setback: Setback, silence: int, after: int, now: int) -> Pairing:
-    """Return the record after a setback. The other cluster has been silent for `silence` (ns), and this one takes over
-    by itself `after` such a time; never if that is 0."""
-    if silence >= GRACE or not setback.silent:
-        mine = replace(mine, backfilling=())
-    if not mine.standby and setback is UNSET:  # the first cluster needs no settings
-        return replace(mine, trouble="", unplanned=False)
-    asked = mine.asked
-    commanded = asked is not None and (silence >= GRACE if setback.silent else asked.force)
-    if commanded or (mine.standby and mine.other and 0 < after <= silence):
-        return replace(_taken_over(mine, now), unplanned=True, trouble=setback.text)
-    return replace(mine, trouble=setback.text, asked=asked if setback.silent else None)
+def unanswered(pairing: Pairing, failure: Setback, downtime: DurationNs, after: DurationNs, now: TimeNs) -> Pairing:
+    """Return the pairing record after a failed sync. A standby takes over by itself once the peer's `downtime` reaches
+    `after`, unless `after` is 0."""
+    if downtime >= GRACE or not failure.silent:
+        pairing = replace(pairing, backfilling=())
+    if not pairing.standby and failure is UNSET:  # the active cluster needs no standby-of
+        return replace(pairing, trouble="", unplanned=False)
+    promotion = pairing.asked
+    is_promoted = promotion is not None and (downtime >= GRACE if failure.silent else promotion.force)
+    if is_promoted or (pairing.standby and pairing.other and 0 < after <= downtime):
+        return replace(_take_over(pairing, now), unplanned=True, trouble=failure.text)
+    return replace(pairing, trouble=failure.text, asked=promotion if failure.silent else None)
 
 
-def _taken_over(mine: Pairing, now: int) -> Pairing:
+def _take_over(pairing: Pairing, now: TimeNs) -> Pairing:
     return Pairing(
-        mine.id,
-        mine.other,
+        pairing.id,
+        pairing.other,
         since=now,
-        by=BY if mine.asked is None else mine.asked.by,
+        by=BY if pairing.asked is None else pairing.asked.by,
         pending=True,
-        turn=max(now, mine.turn + 1),
-        copied=mine.copied,
-        decided=mine.decided,
-        notified=mine.notified,
-        backfilling=mine.backfilling,
+        turn=max(now, pairing.turn + 1),
+        copied=pairing.copied,
+        decided=pairing.decided,
+        notified=pairing.notified,
+        backfilling=pairing.backfilling,
     )
 
 
 def unfit(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
-    """Return why jobs would not run on these nodes as they do in the other cluster."""
+    """Return a warning if some jobs could not run on any of this cluster's nodes."""
     candidates = Candidates(nodes)
     running = (job for job in jobs if not (job.disabled or job.shadow or job.external))
-    homeless = sorted(job.name for job in running if not _has_node(candidates, job))
-    return [f"no node here has the tags and the executor of {first_names(homeless)}"] if homeless else []
+    unplaceable = sorted(job.name for job in running if not _has_node(candidates, job))
+    return [f"no node here has the tags and the executor of {first_names(unplaceable)}"] if unplaceable else []
 
 
 def _has_node(candidates: Candidates, job: Job) -> bool:

@@ -1,4 +1,5 @@
-"""A cluster's part in a pair, and the records that a standby copies."""
+"""Stores a cluster's role in a pair of an active and a standby cluster, and builds the sync responses from which the
+standby copies the active cluster's records."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ import msgspec
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.job import JobState, Leftovers
 from dkronpy.core.planner.backfills import of_backfill, progress_of
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
 from dkronpy.features.standby.model import (
     BY,
@@ -33,7 +34,7 @@ from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import WriteHooks, Writer, guard
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
-# ---- The record of this cluster.
+# ---- The pairing record, which holds this cluster's role.
 
 
 def pairing_of(mirror: Mirror) -> Versioned[Pairing] | None:
@@ -49,49 +50,44 @@ class Pairings(Writer):
     async def begin(self, *, standby: bool) -> None:
         """Create the record with this role, unless there is one."""
         if pairing_of(self._mirror) is None:
-            await self._update(PAIRING, None, lambda old: old or self._new(standby, BY))
+            await self._update(PAIRING, None, lambda old: old or self._new_pairing(standby, BY))
 
     async def follow(self, *, by: str) -> None:
-        """Stand by for whichever cluster answers, and let its jobs replace those of this one."""
+        """Become the standby of whichever cluster responds, and let its jobs replace the local jobs."""
         await self._update(
-            PAIRING,
-            None,
-            lambda _: self._new(True, by),
-            lambda _, new: self._switched(new),
+            PAIRING, None, lambda _: self._new_pairing(True, by), lambda _, new: self._audit_role_change(new)
         )
 
     async def ask(self, promotion: Promotion) -> None:
         """Request a takeover, if this cluster stands by."""
         await self._update(
-            PAIRING,
-            None,
-            lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old,
+            PAIRING, None, lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old
         )
 
-    async def meet(self, theirs: Stance) -> None:
+    async def meet(self, peer: Stance) -> None:
         """Stand by if the other cluster has taken over."""
         await self.begin(standby=False)
-        while (mine := pairing_of(self._mirror)) is not None and gives_way(mine.value, theirs):
+        while (pairing := pairing_of(self._mirror)) is not None and gives_way(pairing.value, peer):
             jobs = (job.value for job in self._mirror.jobs.values())
-            await self.replace(mine, stood_down(mine.value, theirs, jobs, self._now()))
+            await self.replace(pairing, stood_down(pairing.value, peer, jobs, self._now()))
 
     async def replace(self, old: Versioned[Pairing], new: Pairing) -> bool:
         """Write the record, unless it has changed since it was read. Return whether it is `new` now."""
         if new == old.value:
             return True
         key = self._keys.of(PAIRING)()
-        audit = [self._switched(new)] if new.standby != old.value.standby else []
+        audit = [self._audit_role_change(new)] if new.standby != old.value.standby else []
         return await self._commit([guard(key, old)], [Put(key, encode(new)), *audit]) is not None
 
-    async def until(self, holds: Callable[[Pairing], bool]) -> None:
+    async def until(self, condition: Callable[[Pairing], bool]) -> None:
         """Wait until the record, if there is one, meets a condition."""
-        while (mine := pairing_of(self._mirror)) is not None and not holds(mine.value):
+        while (pairing := pairing_of(self._mirror)) is not None and not condition(pairing.value):
             await self._mirror.reached(self._mirror.revision + 1)
 
-    def _new(self, standby: bool, by: str) -> Pairing:
+    def _new_pairing(self, standby: bool, by: str) -> Pairing:
         return Pairing(secrets.token_hex(8), standby=standby, since=self._now(), by=by, pending=standby)
 
-    def _switched(self, new: Pairing) -> Put:
+    def _audit_role_change(self, new: Pairing) -> Put:
         if new.standby:
             return self._audit(new.by, Action.PAUSED, ObjectKind.SCHEDULING, detail="stands by for the other cluster")
         return self._audit(new.by, Action.RESUMED, ObjectKind.SCHEDULING, detail="took over from the other cluster")
@@ -100,31 +96,30 @@ class Pairings(Writer):
 # ---- What a standby copies.
 
 DELETIONS_KEPT: Final = 90 * DAY
-"""How long (ns) the other cluster of a pair may be away, and still learn of a deletion."""
-_DELETIONS_SWEPT: Final = 5
-"""The most old marks that a deletion removes."""
+"""The other cluster may be away for this long and still learn of a deletion."""
+_MAX_PRUNED_MARKERS: Final = 5
+"""Each deletion also removes up to this many expired markers."""
 
 
 class DeletionMarks(WriteHooks):
-    """Makes a deletion last in a pair of clusters, where the record would otherwise be copied again."""
+    """Writes a marker with each deletion of a record that the other cluster would otherwise copy back."""
 
-    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: int) -> Sequence[Operation]:
+    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: TimeNs) -> Sequence[Operation]:
         if kind.life_cycle.standby is not Standby.TWO_WAY or pairing_of(mirror) is None:
             return ()
         id, deletion = key.removeprefix(mirror.keys.root), mirror.keys.of(DELETIONS)
-        marks = mirror.table(DELETIONS).items()
-        old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
-        mark = Put(deletion(id), encode(Deletion(max(now, record.since))))
-        return [mark, *(Delete(deletion(other)) for other in old[:_DELETIONS_SWEPT])]
+        markers = mirror.table(DELETIONS).items()
+        old = [other for other, marker in markers if marker.value.at < now - DELETIONS_KEPT and other != id]
+        marker = Put(deletion(id), encode(Deletion(max(now, record.since))))
+        return [marker, *(Delete(deletion(other)) for other in old[:_MAX_PRUNED_MARKERS])]
 
 
 def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
-    """Return the kinds of records that both clusters have alike, by name."""
     return {name: kind for name, kind in keys.kinds.items() if kind.life_cycle.standby is not Standby.NOT_COPIED}
 
 
 def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:
-    """Yield each of these records with its kind and id. A run that was requested for now stays where it is."""
+    """Yield each replicated record with its kind and id. Requests to run a job immediately are not replicated."""
     for kind in shared_kinds(mirror.keys).values():
         for id, record in mirror.table(kind).items():
             if kind is not mirror.keys.trigger or record.value.planned:
@@ -132,16 +127,15 @@ def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any
 
 
 def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:
-    """Return a record's key without the keyspace, which may differ between the clusters."""
+    """Return a record's key without the cluster's key prefix, which may differ between the clusters."""
     return kind.key(id).removeprefix(keys.root)
 
 
-# ---- What a cluster tells the other one.
+# ---- Sync responses.
 
 
-def bulletin(mirror: Mirror, mine: Pairing, inquiry: Inquiry, now: int) -> Bulletin:
-    """Return the response to an inquiry. `mine` is this cluster's record."""
-    keys, after = mirror.keys, inquiry.after
+def bulletin(mirror: Mirror, pairing: Pairing, request: Inquiry, now: TimeNs) -> Bulletin:
+    keys, after = mirror.keys, request.after
     if after is not None and after > mirror.revision:  # this server lags, or the store was restored
         after = 0
     total, changed = 0, list[tuple[AnyKind, Any, Versioned[Any]]]()
@@ -150,35 +144,36 @@ def bulletin(mirror: Mirror, mine: Pairing, inquiry: Inquiry, now: int) -> Bulle
             total += 1
             if entry[2].revision > after:
                 changed.append(entry)
-    more = 0 < inquiry.most < len(changed)
-    until = sorted(record.revision for *_, record in changed)[inquiry.most - 1] if more else mirror.revision
+    more = 0 < request.most < len(changed)
+    # A page ends with a whole revision, because the next request continues after that revision.
+    until = sorted(record.revision for *_, record in changed)[request.most - 1] if more else mirror.revision
     records = {
-        relative_key(keys, kind, id): _sent(keys, kind, record.value)
+        relative_key(keys, kind, id): _encode_for_peer(keys, kind, record.value)
         for kind, id, record in changed
         if not more or record.revision <= until
     }
     cursor = None if mirror.cursor is None else mirror.cursor.value
-    stopped = mine.standby and not mine.pending
-    own_states = mine.standby == mine.pending  # it schedules, or its leader has yet to stop
+    stopped = pairing.standby and not pairing.pending
+    own_states = pairing.standby == pairing.pending  # the cluster is active, or its leader has yet to stop
     return Bulletin(
-        Stance.of(mine),
+        Stance.of(pairing),
         stopped=stopped,
-        decided=mine.position(cursor),
+        decided=pairing.position(cursor),
         now=now,
         revision=until,
         records=records,
         whole=after == 0,
         total=total,
         more=more,
-        keys=[relative_key(keys, kind, id) for kind, id, _ in shared_records(mirror)] if inquiry.keys else None,
-        notified=cursor.notified if own_states and cursor is not None else mine.notified,
+        keys=[relative_key(keys, kind, id) for kind, id, _ in shared_records(mirror)] if request.keys else None,
+        notified=cursor.notified if own_states and cursor is not None else pairing.notified,
         leftovers=_leftovers(mirror) if stopped else {},
-        backfilling=_backfilling(mirror) if stopped else (),
+        backfilling=_backfilling_jobs(mirror) if stopped else (),
         cancellations=tuple(_cancellations(mirror)) if stopped else (),
     )
 
 
-def _sent(keys: Keys, kind: AnyKind, value: Any) -> str:
+def _encode_for_peer(keys: Keys, kind: AnyKind, value: Any) -> str:
     """Return the JSON of a record as the other cluster gets it."""
     if kind is keys.job:
         value = value.storable
@@ -193,7 +188,7 @@ def _leftovers(mirror: Mirror) -> dict[str, Leftovers]:
     return {name: kept for name, state in mirror.states.items() if (kept := state.value.leftovers) is not None}
 
 
-def _backfilling(mirror: Mirror) -> tuple[str, ...]:
+def _backfilling_jobs(mirror: Mirror) -> tuple[str, ...]:
     return tuple(sorted({execution.job for execution in mirror.in_flight() if of_backfill(execution)}))
 
 

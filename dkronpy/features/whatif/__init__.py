@@ -2,4 +2,4 @@
 
 `api/whatif.py` applies the proposed change to a copy of the definitions. `forecast/prospect.py` compares the runs of a
 period before and after it, and `forecast/absences.py` follows them while nodes are out of service. For
-`api/timeline.py`, `timeline/` lays out past runs and coming fires as bars, and finds where they overlap."""
+`api/timeline.py`, `timeline/` lays out past runs and coming runs as bars, and finds where they overlap."""

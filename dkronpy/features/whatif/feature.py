@@ -1,4 +1,4 @@
-"""Connects the forecasts to a server."""
+"""Registers the routes of the what-if forecast, the timeline and the node impact report with the server."""
 
 from __future__ import annotations
 

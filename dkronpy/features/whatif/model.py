@@ -1,4 +1,4 @@
-"""The body of a request that asks what a change would do to the runs of a period."""
+"""Defines the body of a what-if request, which asks what a change would do to the runs of a period."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MAX_BUSIEST: Final = 100
 
 
 class NodesAway(Document, frozen=True, gc=False, omit_defaults=True, rename={"start": "from", "end": "to"}):
-    """Nodes that are out of service for a time. By default, from the start of the period and for good."""
+    """Nodes that are out of service for a time. By default, that begins with the period and never ends."""
 
     nodes: Annotated[List[Text], Field(max_length=1000)]
     start: Time = None
@@ -26,14 +26,14 @@ class NodesAway(Document, frozen=True, gc=False, omit_defaults=True, rename={"st
 
 
 class WhatIfRequest(Document, frozen=True, gc=False, omit_defaults=True, rename={"start": "from", "end": "to"}):
-    """The changes, all of which apply together, and the period. `jobs` and `calendars` are checked by themselves."""
+    """The proposed changes, which all apply together, and the period. The route validates `jobs` and `calendars`."""
 
     jobs: List[Any] = ()
     calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
     deleted_jobs: List[Name] = ()
     deleted_calendars: List[Name] = ()
     timezone: Text = ""
-    """The zone of the jobs that have none, in place of the servers'."""
+    """The time zone for jobs that name none. It replaces the servers' default zone."""
     away: Annotated[List[NodesAway], Field(max_length=MAX_ABSENCES)] = ()
     start: Time = None
     end: Time = None

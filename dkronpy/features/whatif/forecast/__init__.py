@@ -1,1 +1,1 @@
-"""What a change to jobs, calendars or nodes would do to the runs of a period."""
+"""Computes what a change to jobs, calendars or nodes would do to the runs of a period."""

@@ -1,4 +1,4 @@
-"""What becomes of runs while nodes are out of service."""
+"""Predicts what happens to scheduled runs while some nodes are out of service, for the what-if forecast."""
 
 from __future__ import annotations
 
@@ -13,31 +13,32 @@ from dkronpy.core.planner.missing_nodes import MAX_AWAITING, longest_wait
 from dkronpy.core.planner.placement.targeting import Candidates, MatchingNodes
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule.base import END
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.whatif.forecast.courses import Course, Effect, Effects
 from dkronpy.util.work import Work
 
-_QUEUEING: Final = (Concurrency.ALLOW, Concurrency.QUEUE)
+_QUEUEING_POLICIES: Final = (Concurrency.ALLOW, Concurrency.QUEUE)
 """The policies that let more than one run wait."""
 
 
 class Absence(NamedTuple):
-    """Nodes that get no runs in [start, end), in ns."""
+    """Nodes that get no runs in the period [start, end)."""
 
     nodes: frozenset[str]
-    start: int
-    end: int
+    start: TimeNs
+    end: TimeNs
 
 
 class Shortage(NamedTuple):
     """A time [start, end) in which a job lacks nodes, and what that does to its runs. With `NO_NODE`, some may wait."""
 
-    start: int
-    end: int
+    start: TimeNs
+    end: TimeNs
     effect: Effect
 
 
 class Fleet:
-    """The nodes over time. Apart from the absences, they stay as they are now."""
+    """Says which nodes are available when. Apart from the given absences, the nodes stay as they are now."""
 
     def __init__(self, members: Sequence[Member], drained: Collection[str], absences: Sequence[Absence]) -> None:
         alive = [member.name for member in members if member.alive]
@@ -52,19 +53,19 @@ class Fleet:
         self._shortages: dict[tuple[int, tuple[str, ...]], tuple[Shortage, ...]] = {}
 
     def shortages(self, old: Job | None, job: Job) -> tuple[Shortage, ...]:
-        """Return when the job would lack nodes, in the order of time. `old` is its current version. That a job has no
-        node now, either, is no effect of the change."""
-        if job.external or (usual := self._nodes(job)) is None:
+        """Return the periods in which the changed `job` would lack nodes, in order. `old` is its current version."""
+        if job.external or (usual := self._matching_nodes(job)) is None:
             return ()
         if not usual.alive:
-            had = None if old is None or old.external or old.disabled or old.shadow else self._nodes(old)
-            return (Shortage(0, END, Effect.NO_NODE),) if had is None or had.alive else ()
+            # If the job already has no node, that is not an effect of the change.
+            old_nodes = None if old is None or old.external or old.disabled or old.shadow else self._matching_nodes(old)
+            return (Shortage(0, END, Effect.NO_NODE),) if old_nodes is None or old_nodes.alive else ()
         key = usual.limit, tuple(usual.alive)
         if key not in self._shortages:
             self._shortages[key] = self._during_absences(usual)
         return self._shortages[key]
 
-    def _nodes(self, job: Job) -> MatchingNodes | None:
+    def _matching_nodes(self, job: Job) -> MatchingNodes | None:
         try:
             return self._usual.of(job)
         except ValueError:
@@ -74,9 +75,12 @@ class Fleet:
         nodes = set(usual.alive)
         shortages: list[Shortage] = []
         for start, end, away in self._phases:
-            if (left := len(nodes - away)) == len(nodes):
+            if (remaining := len(nodes - away)) == len(nodes):
                 continue
-            effect = Effect.ELSEWHERE if left >= usual.limit else Effect.FEWER_NODES if left else Effect.NO_NODE
+            if remaining >= usual.limit:
+                effect = Effect.ELSEWHERE
+            else:
+                effect = Effect.FEWER_NODES if remaining else Effect.NO_NODE
             if shortages and (shortages[-1].end, shortages[-1].effect) == (start, effect):
                 start = shortages.pop().start
             shortages.append(Shortage(start, end, effect))
@@ -84,29 +88,30 @@ class Fleet:
 
 
 class WaitingRule(NamedTuple):
-    """How long (ns) a job's fires wait for a node, and how many of them at a time."""
+    """Says how long a job's runs wait for a node, and how many may wait at a time."""
 
-    longest: int
+    longest: DurationNs
     most: int
 
     @classmethod
     def of(cls, job: Job) -> WaitingRule:
-        several = job.concurrency in _QUEUEING and job.catchup.policy is not CatchupPolicy.LATEST
+        several = job.concurrency in _QUEUEING_POLICIES and job.catchup.policy is not CatchupPolicy.LATEST
         return cls(longest_wait(job, readable_schedule(job), Trigger.SCHEDULE), MAX_AWAITING if several else 1)
 
 
-def losses(course: Course, shortages: Sequence[Shortage], rule: WaitingRule, end: int) -> Work[Effects]:
-    """Return what the shortages do to the runs before `end` (ns)."""
+def losses(series: Course, shortages: Sequence[Shortage], rule: WaitingRule, end: TimeNs) -> Work[Effects]:
+    """Return what the shortages do to a job's scheduled runs before `end`."""
     effects = Effects()
     for start, back, effect in shortages:
-        first, last = course.before(min(start, end)), course.before(min(back, end))
+        first, last = series.before(min(start, end)), series.before(min(back, end))
         waiting = 0
         if effect is Effect.NO_NODE and back < END:
+            # The last runs of the shortage can wait until the node is back.
             since = max(start, back - rule.longest)
-            waiting = min(last - course.before(min(since, end)), rule.most)
+            waiting = min(last - series.before(min(since, end)), rule.most)
         if waiting:
-            effects.add(Effect.WAITING, course.fire(last - waiting), waiting, back)
+            effects.add(Effect.WAITING, series.fire(last - waiting), waiting, back)
         if runs := last - first - waiting:
-            effects.add(effect, course.fire(first), runs)
+            effects.add(effect, series.fire(first), runs)
         yield
     return effects

@@ -1,4 +1,6 @@
-"""The runs of a job over a period, and how those of two versions differ."""
+"""Lists the *fires* (scheduled times) of a job over a period, and compares them for two versions of the job.
+
+The what-if forecast uses this. A `Work` function yields often, so that its caller can let other tasks run."""
 
 from __future__ import annotations
 
@@ -16,32 +18,31 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.minutes import bursts
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import Several, Shifted
-from dkronpy.core.values.units import MINUTE
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.util.work import Work
 
-# ---- The runs of a job, by minute. Jobs that fire alike share them.
+# ---- The fires of a job, by minute. Jobs with the same fires share one series.
 
 MAX_COMPARED: Final = 3_000_000
-"""How many minutes with fires are compared, in all. This limits the memory, too."""
+"""This limit applies to the minutes with fires of all series together, and so also limits the memory."""
 
 
 class Course:
-    """The fires that a job's schedule has in [start, end), without excluded ones, as far as `trace` has found them."""
+    """A job's fires in [start, end), without the fires that calendars exclude. `expand_series` fills it in."""
 
-    def __init__(self, job: Job, schedule: Schedule, exclusions: Exclusions, start: int, end: int) -> None:
+    def __init__(self, job: Job, schedule: Schedule, exclusions: Exclusions, start: TimeNs, end: TimeNs) -> None:
         self._timing = job, schedule, exclusions
         self.rule = rule_of(schedule)
         self.steps = bursts(job, schedule, exclusions, start, end)
         self.readers = 0
-        """How many comparisons read it."""
         self.dense = False
-        """Whether it has several fires in one minute."""
+        """Whether any minute has several fires."""
         self.firsts = array("q")
-        """The first fire (ns) of each minute that has any."""
+        """The first fire of each minute that has any."""
         self._totals = array("q", [0])
-        """How many fires come before each of these minutes, and at last how many there are."""
+        """The number of fires before each of these minutes, followed by the total."""
 
-    def add(self, fire: int, count: int) -> None:
+    def add(self, fire: TimeNs, count: int) -> None:
         total = self._totals[-1] + count
         if self.firsts and self.firsts[-1] // MINUTE == fire // MINUTE:
             self._totals[-1] = total
@@ -54,17 +55,15 @@ class Course:
         """Return the number of fires in the minute of `firsts[index]`."""
         return self._totals[index + 1] - self._totals[index]
 
-    def before(self, time: int) -> int:
-        """Return the number of fires before a time (ns)."""
+    def before(self, time: TimeNs) -> int:
         index = bisect_left(self.firsts, time)
         if self.dense and index and self.firsts[index - 1] // MINUTE == time // MINUTE:
-            return self._totals[index - 1] + sum(
-                count for _, count in bursts(*self._timing, self.firsts[index - 1], time)
-            )
+            partial_minute = bursts(*self._timing, self.firsts[index - 1], time)
+            return self._totals[index - 1] + sum(count for _, count in partial_minute)
         return self._totals[index]
 
-    def fire(self, earlier: int) -> int:
-        """Return the fire (ns) that has this many before it. It must exist."""
+    def fire(self, earlier: int) -> TimeNs:
+        """Return the fire that has `earlier` fires before it. That fire must exist."""
         job, schedule, exclusions = self._timing
         index = bisect_right(self._totals, earlier) - 1
         first = self.firsts[index]
@@ -82,26 +81,26 @@ def rule_of(schedule: Schedule) -> Hashable:
             return schedule
 
 
-def trace(courses: Iterable[Course], end: int, patient: Callable[[], bool]) -> Work[int]:
-    """Find the fires of all courses in the order of time, until `end` or for as long as the caller is `patient`. Return
-    the time (ns) before which all are known: `end`, or the start of a minute."""
+def trace(all_series: Iterable[Course], end: TimeNs, has_time_left: Callable[[], bool]) -> Work[TimeNs]:
+    """Fill in all series in the order of time, until `end` or until `has_time_left` returns false. Return the time
+    before which all fires are known: `end`, or the start of a minute."""
     heap: list[tuple[int, int, int, Course]] = []
-    for place, course in enumerate(courses):
-        if (step := next(course.steps, None)) is not None:
-            heapq.heappush(heap, (step[0], place, step[1], course))
+    for position, series in enumerate(all_series):
+        if (step := next(series.steps, None)) is not None:
+            heapq.heappush(heap, (step[0], position, step[1], series))
         yield
     compared = 0
     while heap and heap[0][0] < end:
-        fire, place, count, course = heap[0]
-        if compared > MAX_COMPARED or not patient():
+        fire, position, count, series = heap[0]
+        if compared > MAX_COMPARED or not has_time_left():
             return fire - fire % MINUTE
         if count:
-            course.add(fire, count)
-            compared += course.readers or 1
-        if (step := next(course.steps, None)) is None:
+            series.add(fire, count)
+            compared += series.readers or 1
+        if (step := next(series.steps, None)) is None:
             heapq.heappop(heap)
         else:
-            heapq.heapreplace(heap, (step[0], place, step[1], course))
+            heapq.heapreplace(heap, (step[0], position, step[1], series))
         yield
     return end
 
@@ -109,35 +108,31 @@ def trace(courses: Iterable[Course], end: int, patient: Callable[[], bool]) -> W
 # ---- What happens to runs.
 
 SAMPLED: Final = 3
-"""How many examples a job has of each effect."""
 
 
 class Effect(StrEnum):
     """What a change does to a run."""
 
     ADDED = "added"
-    """It comes."""
     REMOVED = "removed"
-    """It goes."""
     MOVED = "moved"
-    """It is due at another time."""
+    """The run is due at another time."""
     ELSEWHERE = "elsewhere"
-    """A node that it could use is away, and others take its place."""
+    """A node that the run could use is away, and other nodes take its place."""
     FEWER_NODES = "fewer_nodes"
-    """It runs on fewer nodes."""
     WAITING = "waiting"
-    """It starts when a node is back."""
+    """The run starts when a node is back."""
     NO_NODE = "no_node"
-    """It gets no node in time, so it doesn't run."""
+    """The run gets no node in time, so it doesn't start."""
 
 
 class Example(NamedTuple):
-    """Some runs from `time` (ns) on. `to`: where it moves, or until when it waits."""
+    """Some affected runs, from `time` on. `to` is the time to which they move, or until which they wait."""
 
-    time: int
+    time: TimeNs
     effect: Effect
     runs: int
-    to: int | None = None
+    to: TimeNs | None = None
 
 
 @dataclass(slots=True)
@@ -146,10 +141,10 @@ class Effects:
 
     counts: Counter[Effect] = field(default_factory=Counter[Effect])
     examples: dict[Effect, list[Example]] = field(default_factory=dict[Effect, list[Example]])
-    shifts: tuple[int, int] | None = None
-    """The least and the most (ns) by which runs move. Negative is earlier."""
+    shifts: tuple[DurationNs, DurationNs] | None = None
+    """The smallest and largest distance by which runs move. A negative distance means earlier."""
 
-    def add(self, effect: Effect, time: int, runs: int, to: int | None = None) -> None:
+    def add(self, effect: Effect, time: TimeNs, runs: int, to: TimeNs | None = None) -> None:
         self.counts[effect] += runs
         if len(examples := self.examples.setdefault(effect, [])) < SAMPLED:
             examples.append(Example(time, effect, runs, to))
@@ -162,14 +157,14 @@ class Effects:
         return Effects(self.counts + other.counts, self.examples | other.examples, self.shifts or other.shifts)
 
 
-# ---- Compares two courses.
+# ---- Compares two series.
 #
 # An old and a new fire are the same run if each is the other's nearest. If a job fires several times in a minute, its
 # minutes are compared as wholes: by their number of fires and, if that is equal, by the first fire.
 
 
-def differences(old: Course | None, new: Course | None, end: int) -> Work[Effects]:
-    """Return the runs before `end` (ns) that come, go or move."""
+def differences(old: Course | None, new: Course | None, end: TimeNs) -> Work[Effects]:
+    """Return which runs before `end` are added, removed or moved."""
     effects = Effects()
     if old is None or new is None:
         if (only := old or new) is not None:
@@ -178,45 +173,45 @@ def differences(old: Course | None, new: Course | None, end: int) -> Work[Effect
                 yield
         return effects
     unit = MINUTE if old.dense or new.dense else 1
-    for here, there in _partners(old, new, end, unit):
-        time, had = (0, 0) if here is None else (old.firsts[here], old.count(here))
-        to, has = (0, 0) if there is None else (new.firsts[there], new.count(there))
-        if had > has:
-            effects.add(Effect.REMOVED, time, had - has)
-        elif has > had:
-            effects.add(Effect.ADDED, to, has - had)
-        if had and has and (time != to if had == has else time // unit != to // unit):
-            effects.add(Effect.MOVED, time, min(had, has), to)
+    for old_index, new_index in _match_minutes(old, new, end, unit):
+        time, old_count = (0, 0) if old_index is None else (old.firsts[old_index], old.count(old_index))
+        to, new_count = (0, 0) if new_index is None else (new.firsts[new_index], new.count(new_index))
+        if old_count > new_count:
+            effects.add(Effect.REMOVED, time, old_count - new_count)
+        elif new_count > old_count:
+            effects.add(Effect.ADDED, to, new_count - old_count)
+        if old_count and new_count and (time != to if old_count == new_count else time // unit != to // unit):
+            effects.add(Effect.MOVED, time, min(old_count, new_count), to)
         yield
     return effects
 
 
-def _partners(old: Course, new: Course, end: int, unit: int) -> Iterator[tuple[int | None, int | None]]:
-    """Yield the indexes of each old and new minute that belong together, with None for a missing partner. Times are
-    compared in whole units (ns). Nothing moves unless the schedule itself has changed."""
+def _match_minutes(old: Course, new: Course, end: TimeNs, unit: DurationNs) -> Iterator[tuple[int | None, int | None]]:
+    """Yield the indexes of each pair of matching old and new minutes, with None for a missing partner. Times are
+    rounded down to `unit`. Nothing moves unless the schedule itself has changed."""
     olds, news = old.firsts, new.firsts
     last_old, last_new = bisect_left(olds, end) - 1, bisect_left(news, end) - 1
     may_move = old.rule != new.rule
-    here = there = 0
-    while here <= last_old and there <= last_new:
-        was, now = olds[here] // unit, news[there] // unit
-        # The earlier one has no partner if either of the two has a nearer one. In a tie, runs move to a later time.
-        if was < now and (
+    old_index = new_index = 0
+    while old_index <= last_old and new_index <= last_new:
+        old_time, new_time = olds[old_index] // unit, news[new_index] // unit
+        # The earlier fire has no partner if either fire has a nearer match. In a tie, runs move to a later time.
+        if old_time < new_time and (
             not may_move
-            or (here < last_old and abs(olds[here + 1] // unit - now) < now - was)
-            or (there > 0 and abs(was - news[there - 1] // unit) < now - was)
+            or (old_index < last_old and abs(olds[old_index + 1] // unit - new_time) < new_time - old_time)
+            or (new_index > 0 and abs(old_time - news[new_index - 1] // unit) < new_time - old_time)
         ):
-            yield here, None
-            here += 1
-        elif now < was and (
+            yield old_index, None
+            old_index += 1
+        elif new_time < old_time and (
             not may_move
-            or (there < last_new and abs(news[there + 1] // unit - was) <= was - now)
-            or (here > 0 and abs(now - olds[here - 1] // unit) <= was - now)
+            or (new_index < last_new and abs(news[new_index + 1] // unit - old_time) <= old_time - new_time)
+            or (old_index > 0 and abs(new_time - olds[old_index - 1] // unit) <= old_time - new_time)
         ):
-            yield None, there
-            there += 1
+            yield None, new_index
+            new_index += 1
         else:
-            yield here, there
-            here, there = here + 1, there + 1
-    yield from ((index, None) for index in range(here, last_old + 1))
-    yield from ((None, index) for index in range(there, last_new + 1))
+            yield old_index, new_index
+            old_index, new_index = old_index + 1, new_index + 1
+    yield from ((index, None) for index in range(old_index, last_old + 1))
+    yield from ((None, index) for index in range(new_index, last_new + 1))

@@ -1,4 +1,6 @@
-"""Compares the runs of two sets of jobs and calendars, as if every run succeeded at once."""
+"""Compares the runs before and after a proposed change to jobs, calendars or nodes, as if every run succeeded at once.
+
+The what-if route uses this. A `Work` function yields often, so that its caller can let other tasks run."""
 
 from __future__ import annotations
 
@@ -15,16 +17,15 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.values.units import MINUTE
+from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.features.whatif.forecast.absences import Fleet, Shortage, WaitingRule, losses
 from dkronpy.features.whatif.forecast.courses import Course, Effect, Effects, differences, rule_of, trace
 from dkronpy.util.work import Work
 
-_HARMLESS: Final = frozenset({Effect.ELSEWHERE, Effect.FEWER_NODES})
+_HARMLESS_EFFECTS: Final = frozenset({Effect.ELSEWHERE, Effect.FEWER_NODES})
 """Effects on a run that its dependents don't notice."""
-_SEARCHED: Final = 1440
-"""How many minutes are searched for the busiest ones at a time."""
-_limits: Final = attrgetter("starts_at", "expires_at", "blackouts")
+_MINUTES_PER_YIELD: Final = 1440
+_get_time_limits: Final = attrgetter("starts_at", "expires_at", "blackouts")
 
 
 @dataclass(frozen=True)
@@ -35,19 +36,20 @@ class Scenario:
     exclusions: Exclusions
 
     @cached_property
-    def _for_all(self) -> list[str]:
+    def _global_calendars(self) -> list[str]:
         records = self.exclusions.records
         return [name for name, record in records.items() if record.calendar is not None and record.calendar.all_jobs]
 
     def limits(self, job: Job) -> Hashable:
-        """Return a value that stands for all that keeps a job from running at certain times. Scenarios share the
-        records of calendars that don't change."""
+        """Return a key that is equal for jobs which are kept from running at the same times."""
         records = self.exclusions.records
-        calendars = frozenset(id(records[name]) for name in (*job.calendars, *self._for_all) if name in records)
-        return *_limits(job), calendars, job.timezone if calendars or job.blackouts else ""
+        # Identity is enough, because both scenarios share the record of a calendar that doesn't change.
+        names = (*job.calendars, *self._global_calendars)
+        calendars = frozenset(id(records[name]) for name in names if name in records)
+        return *_get_time_limits(job), calendars, job.timezone if calendars or job.blackouts else ""
 
     def trigger(self, name: str) -> Hashable:
-        """Return a value that stands for when a job runs after its parents; None if it doesn't."""
+        """Return a key for the conditions under which a job runs after its parents, or None if it never does."""
         job = self.jobs.get(name)
         if job is None or job.dependency is None or job.disabled or job.shadow:
             return None
@@ -64,8 +66,8 @@ class ChangedRuns(NamedTuple):
 
 
 class AffectedDependent(NamedTuple):
-    """A job that runs after others. `parents` are those whose runs change. `changed`: whether the job's own conditions
-    do. `nodes`: the worst that a lack of nodes does to it at any time of the period."""
+    """An affected job that runs after other jobs. `parents` lists the parents whose runs change. `changed` says whether
+    the job's own conditions change. `nodes` is the worst effect that a lack of nodes has on the job."""
 
     name: str
     parents: Sequence[str]
@@ -74,48 +76,49 @@ class AffectedDependent(NamedTuple):
 
 
 class BusyMinute(NamedTuple):
-    """The start of a minute (ns), and the number of runs that are due in it."""
+    """The start of a minute, and the number of runs that are due in it before and after the change."""
 
-    time: int
+    time: TimeNs
     before: int
     after: int
 
 
 class Prospect:
-    """The runs in [start, end) before and after a change. Ask for `jobs` first.
+    """Compares the runs in [start, end) before and after a change. Call `compare_jobs` first.
 
-    Where the caller's patience or the limit of the work ends, so does the period: all numbers are exact up to there."""
+    If the time or the work limit runs out, `end` is moved earlier, so that all numbers are exact up to `end`."""
 
-    def __init__(self, before: Scenario, after: Scenario, fleet: Fleet, start: int, end: int) -> None:
-        self._before, self._after, self._fleet = before, after, fleet
+    def __init__(self, before: Scenario, after: Scenario, availability: Fleet, start: TimeNs, end: TimeNs) -> None:
+        self._before, self._after, self._availability = before, after, availability
         self._start = start
         self.end = end
-        self._courses: dict[Hashable, Course] = {}
+        self._series_cache: dict[Hashable, Course] = {}
         self._pairs: dict[str, tuple[Course | None, Course | None]] = {}
-        """The courses of the jobs that `jobs` has looked at, before and after."""
+        """The scheduled times before and after the change, of each job that `compare_jobs` has examined."""
 
-    def jobs(self, patient: Callable[[], bool]) -> Work[list[ChangedRuns]]:
-        """Return the jobs whose scheduled runs change, by name. May bring `end` forward."""
-        concerned: dict[str, tuple[Shortage, ...]] = {}
+    def jobs(self, has_time_left: Callable[[], bool]) -> Work[list[ChangedRuns]]:
+        """Return the jobs whose scheduled runs change, sorted by name."""
+        candidates: dict[str, tuple[Shortage, ...]] = {}
         for name in sorted(self._before.jobs.keys() | self._after.jobs.keys()):
             old, new = self._before.jobs.get(name), self._after.jobs.get(name)
             shortages = self._shortages(name)
             if shortages or old is None or old is not new or self._before.limits(old) != self._after.limits(old):
-                pair = self._pairs[name] = self._course(self._before, name), self._course(self._after, name)
+                pair = self._pairs[name] = self._get_series(self._before, name), self._get_series(self._after, name)
                 if pair[0] is not pair[1] or (shortages and pair[1] is not None):
-                    concerned[name] = shortages
+                    candidates[name] = shortages
             yield
-        pairs = {self._pairs[name] for name in concerned}
-        courses = Counter(course for pair in pairs for course in pair if course is not None)
-        for course, readers in courses.items():
-            course.readers = readers
-        self.end = max(self._start, (yield from trace(courses, self.end, patient)))
+        # Many jobs share their schedules, so each distinct pair is compared only once.
+        pairs = {self._pairs[name] for name in candidates}
+        all_series = Counter(series for pair in pairs for series in pair if series is not None)
+        for series, readers in all_series.items():
+            series.readers = readers
+        self.end = max(self._start, (yield from trace(all_series, self.end, has_time_left)))
         compared: dict[tuple[Course | None, Course | None], Effects] = {}
         for old, new in pairs:
             compared[old, new] = Effects() if old is new else (yield from differences(old, new, self.end))
         lost: dict[Hashable, Effects] = {}
         changed: list[ChangedRuns] = []
-        for name, shortages in concerned.items():
+        for name, shortages in candidates.items():
             old, new = self._pairs[name]
             effects = compared[old, new]
             if shortages and new is not None:
@@ -124,7 +127,7 @@ class Prospect:
                     lost[case] = yield from losses(*case, self.end)
                 effects |= lost[case]
             if effects.counts:
-                before, after = (0 if course is None else course.before(self.end) for course in (old, new))
+                before, after = (0 if series is None else series.before(self.end) for series in (old, new))
                 changed.append(ChangedRuns(name, before, after, effects))
             yield
         return changed
@@ -132,7 +135,7 @@ class Prospect:
     def dependents(self, changed: Sequence[ChangedRuns]) -> Work[list[AffectedDependent]]:
         """Return the jobs that would run differently after their parents, by name."""
         children = defaultdict[str, list[str]](list)
-        own: dict[str, tuple[bool, Effect | None]] = {}
+        direct_effects: dict[str, tuple[bool, Effect | None]] = {}
         for name in self._before.jobs.keys() | self._after.jobs.keys():
             trigger = self._after.trigger(name)
             effects = set[Effect]()
@@ -141,63 +144,70 @@ class Prospect:
                     children[parent].append(name)
                 effects = {each.effect for each in self._shortages(name) if each.start < self.end}
             if (differs := trigger != self._before.trigger(name)) or effects:
-                own[name] = differs, max(effects, key=[*Effect].index, default=None)
+                direct_effects[name] = differs, max(effects, key=[*Effect].index, default=None)
             yield
-        wave = [job.name for job in changed if job.effects.counts.keys() - _HARMLESS]
-        wave += [name for name, (differs, effect) in own.items() if differs or effect not in _HARMLESS]
-        reached = set(wave)
+        queue = [job.name for job in changed if job.effects.counts.keys() - _HARMLESS_EFFECTS]
+        queue += [
+            name for name, (differs, effect) in direct_effects.items() if differs or effect not in _HARMLESS_EFFECTS
+        ]
+        reached = set(queue)
         parents = defaultdict[str, set[str]](set)
-        for parent in wave:
+        # The list grows during the loop, which makes this a breadth-first search.
+        for parent in queue:
             for name in children[parent]:
                 parents[name].add(parent)
                 if name not in reached:
                     reached.add(name)
-                    wave.append(name)
+                    queue.append(name)
             yield
         affected: list[AffectedDependent] = []
-        for name in sorted(own.keys() | parents.keys()):
-            affected.append(AffectedDependent(name, sorted(parents[name]), *own.get(name, (False, None))))
+        for name in sorted(direct_effects.keys() | parents.keys()):
+            affected.append(AffectedDependent(name, sorted(parents[name]), *direct_effects.get(name, (False, None))))
             yield
         return affected
 
-    def busiest(self, count: int, patient: Callable[[], bool]) -> Work[tuple[int, list[BusyMinute], list[BusyMinute]]]:
-        """Return up to when (ns) the runs of all jobs were counted, and the busiest minutes before and after."""
+    def busiest(
+        self, count: int, has_time_left: Callable[[], bool]
+    ) -> Work[tuple[TimeNs, list[BusyMinute], list[BusyMinute]]]:
+        """Return up to when the runs of all jobs were counted, and the busiest minutes before and after the change."""
         before, after = Counter[Course | None](), Counter[Course | None]()
         for name in self._before.jobs.keys() | self._after.jobs.keys():
-            old, new = self._pairs.get(name) or (self._course(self._after, name),) * 2
+            old, new = self._pairs.get(name) or (self._get_series(self._after, name),) * 2
             before[old] += 1
             after[new] += 1
             yield
-        courses = self._courses.values()
-        end = max(self._start, (yield from trace((each for each in courses if not each.readers), self.end, patient)))
+        all_series = self._series_cache.values()
+        unexpanded = (series for series in all_series if not series.readers)
+        end = max(self._start, (yield from trace(unexpanded, self.end, has_time_left)))
         first = self._start // MINUTE
         minutes = (end - 1) // MINUTE + 1 - first
         loads = [0] * minutes, [0] * minutes
-        for course in courses:
-            old_jobs, new_jobs = before[course], after[course]
-            for index, fire in enumerate(course.firsts):
+        for series in all_series:
+            old_jobs, new_jobs = before[series], after[series]
+            for index, fire in enumerate(series.firsts):
                 if fire >= end:
                     break
-                minute, runs = fire // MINUTE - first, course.count(index)
+                minute, runs = fire // MINUTE - first, series.count(index)
                 loads[0][minute] += runs * old_jobs
                 loads[1][minute] += runs * new_jobs
                 yield
         tops: list[list[BusyMinute]] = []
         for load in loads:
             top: list[int] = []
-            for low in range(0, minutes, _SEARCHED):
-                top = heapq.nlargest(count, [*top, *range(low, min(low + _SEARCHED, minutes))], key=load.__getitem__)
+            for low in range(0, minutes, _MINUTES_PER_YIELD):
+                chunk = range(low, min(low + _MINUTES_PER_YIELD, minutes))
+                top = heapq.nlargest(count, [*top, *chunk], key=load.__getitem__)
                 yield
             tops.append([BusyMinute((first + at) * MINUTE, loads[0][at], loads[1][at]) for at in top if load[at]])
         return end, tops[0], tops[1]
 
     def _shortages(self, name: str) -> tuple[Shortage, ...]:
         old, new = self._before.jobs.get(name), self._after.jobs.get(name)
-        if new is None or (old is new and not self._fleet.absences):
+        if new is None or (old is new and not self._availability.absences):
             return ()
-        return self._fleet.shortages(old, new)
+        return self._availability.shortages(old, new)
 
-    def _course(self, scenario: Scenario, name: str) -> Course | None:
+    def _get_series(self, scenario: Scenario, name: str) -> Course | None:
         """Return the job's scheduled runs; None if it has none."""
         job = scenario.jobs.get(name)
         if job is None or job.disabled or job.shadow or (schedule := readable_schedule(job)) is None:
@@ -205,6 +215,6 @@ class Prospect:
         if job.ephemeral and (only := scenario.exclusions.next_fire(job, schedule, self._start - 1)) is not None:
             job = replace(job, expires_at=only)
         key = rule_of(schedule), scenario.limits(job)
-        if key not in self._courses:
-            self._courses[key] = Course(job, schedule, scenario.exclusions, self._start, self.end)
-        return self._courses[key]
+        if key not in self._series_cache:
+            self._series_cache[key] = Course(job, schedule, scenario.exclusions, self._start, self.end)
+        return self._series_cache[key]

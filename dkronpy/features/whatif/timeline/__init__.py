@@ -1,1 +1,1 @@
-"""Runs of the past and fires to come on an axis of time, and where they overlap."""
+"""Lays out past and future runs on a time axis, and finds where they overlap."""

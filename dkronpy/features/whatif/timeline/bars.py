@@ -1,4 +1,5 @@
-"""Lays out a track: runs that overlap go into lanes, and those that are too dense to tell apart merge."""
+"""Lays out one row of the timeline as bars. Overlapping runs go into separate lanes, and runs that are too close to
+tell apart merge into one bar. A `cell` is the shortest time that the display can resolve."""
 
 from __future__ import annotations
 
@@ -6,58 +7,59 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.whatif.timeline.tracks import Stretch
 from dkronpy.util.work import Work
 
 LANES: Final = 4
-"""The last lane takes all that fit into no other."""
+"""The last lane takes all runs that fit into no other lane."""
 
 
 @dataclass(slots=True)
 class Bar:
-    """Stretches of one state, from the start of the `first` to `end` (ns). `job` is empty if they have several."""
+    """One or more runs in the same state, from the start of `first` to `end`. `job` is empty if their jobs differ."""
 
     first: Stretch
     lane: int
-    end: int
+    end: TimeNs
     job: str
     count: int
 
 
-def bars(stretches: Iterable[Stretch], cell: int) -> Work[list[Bar]]:
-    """Return the bars of stretches that are sorted by their start. Short ones merge unless a whole `cell` (ns) lies
-    between their starts, so a lane has at most one bar of a state in each cell."""
-    laid: list[Bar] = []
-    free = [0] * LANES
+def bars(intervals: Iterable[Stretch], cell: DurationNs) -> Work[list[Bar]]:
+    """Return the bars for run intervals that are sorted by their start. Short intervals merge unless a whole cell lies
+    between their starts, so a lane has at most one bar of each state in a cell."""
+    result: list[Bar] = []
+    lane_ends = [0] * LANES
     short: dict[tuple[int, str], tuple[Bar, int]] = {}
-    """The newest bar of short stretches in each lane and state, and the cell in which the last of them starts."""
-    crammed: dict[str, Bar] = {}
+    """The newest bar of short intervals in each lane and state, and the cell in which the last of them starts."""
+    overflow: dict[str, Bar] = {}
     """The newest bar of each state in the last lane."""
-    for stretch in stretches:
-        lane = next((lane for lane, time in enumerate(free) if time <= stretch.start), LANES - 1)
-        free[lane] = max(free[lane], stretch.end)
-        key, here = (lane, stretch.state), stretch.start // cell
-        is_short = stretch.end - stretch.start <= cell
-        bar = crammed.get(stretch.state) if lane == LANES - 1 else None
-        if bar is None or bar.end <= stretch.start:
-            bar = short[key][0] if is_short and key in short and here - short[key][1] <= 1 else None
+    for interval in intervals:
+        lane = next((lane for lane, time in enumerate(lane_ends) if time <= interval.start), LANES - 1)
+        lane_ends[lane] = max(lane_ends[lane], interval.end)
+        key, cell_index = (lane, interval.state), interval.start // cell
+        is_short = interval.end - interval.start <= cell
+        bar = overflow.get(interval.state) if lane == LANES - 1 else None
+        if bar is None or bar.end <= interval.start:
+            bar = short[key][0] if is_short and key in short and cell_index - short[key][1] <= 1 else None
         if bar is None:
-            laid.append(bar := Bar(stretch, lane, stretch.end, stretch.job, 0))
-        bar.end = max(bar.end, stretch.end)
-        bar.count += stretch.count
-        if bar.job != stretch.job:
+            result.append(bar := Bar(interval, lane, interval.end, interval.job, 0))
+        bar.end = max(bar.end, interval.end)
+        bar.count += interval.count
+        if bar.job != interval.job:
             bar.job = ""
         if is_short:
-            short[key] = bar, here
+            short[key] = bar, cell_index
         if lane == LANES - 1:
-            crammed[stretch.state] = bar
+            overflow[interval.state] = bar
         yield
-    return laid
+    return result
 
 
-def joined(times: Iterable[tuple[int, int]], cell: int) -> list[tuple[int, int]]:
-    """Return sorted periods, with those joined that are less than a `cell` apart."""
-    periods: list[tuple[int, int]] = []
+def joined(times: Iterable[tuple[TimeNs, TimeNs]], cell: DurationNs) -> list[tuple[TimeNs, TimeNs]]:
+    """Merge the sorted periods that are less than a cell apart."""
+    periods: list[tuple[TimeNs, TimeNs]] = []
     for start, end in times:
         near = periods and start - periods[-1][1] < cell
         periods.append((periods.pop()[0] if near else start, end))

@@ -1,4 +1,5 @@
-"""Finds the times in which a job, node or concurrency group has more runs than it should."""
+"""Finds the times in which a *track* (a row of the timeline: a job, node or concurrency group) has more runs than
+slots."""
 
 from __future__ import annotations
 
@@ -14,65 +15,65 @@ from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import Every, Shifted
 from dkronpy.core.schedule.cron import Cron
-from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.whatif.timeline.tracks import COMING, POSSIBLE, Outlook, Stretch, Track, TrackKind
 from dkronpy.util.work import Work
 
 SHORTEST: Final = {TrackKind.JOB: SECOND, TrackKind.GROUP: SECOND, TrackKind.NODE: MINUTE}
-"""How long (ns) an overlap must last to count. On a node nothing waits, so only long ones matter."""
-_IDLE: Final = frozenset({POSSIBLE, State.QUEUED, State.SKIPPED, State.MISSED})
+"""Shorter overlaps are ignored. An overlap on a node makes no run wait, so it only matters if it is long."""
+_IDLE_STATES: Final = frozenset({POSSIBLE, State.QUEUED, State.SKIPPED, State.MISSED})
 
 # ---- On one track.
 
 
 @dataclass(slots=True)
 class Crowd:
-    """A time (ns) with too many runs. It begins with the start of `cause`, which would find a place at `free`."""
+    """A period with too many runs. It begins when the run `cause` starts and finds no free slot."""
 
     cause: Stretch
-    free: int
+    free: TimeNs
     jobs: set[str]
-    end: int = 0
+    end: TimeNs = 0
 
 
-def crowds(track: Track, stretches: Iterable[Stretch], jobs: Mapping[str, Job]) -> Work[list[Crowd]]:
-    """Return the overlaps of stretches that are sorted by their start."""
+def crowds(track: Track, intervals: Iterable[Stretch], jobs: Mapping[str, Job]) -> Work[list[Crowd]]:
+    """Return the overlaps of run intervals that are sorted by their start."""
     shortest = SHORTEST[track.kind]
-    times: list[Crowd] = []
+    periods: list[Crowd] = []
     running: list[tuple[int, str]] = []
-    busy: dict[str, int] = {}
+    busy_until: dict[str, int] = {}
 
     def end_until(time: float) -> None:
         while running and running[0][0] <= time:
             end, _ = heapq.heappop(running)
             if len(running) == track.places:
-                times[-1].end = end
+                periods[-1].end = end
 
-    for stretch in stretches:
+    for interval in intervals:
         yield
-        if stretch.state in _IDLE or stretch.count > 1 or stretch.end - stretch.start < shortest:
+        if interval.state in _IDLE_STATES or interval.count > 1 or interval.end - interval.start < shortest:
             continue
-        if stretch.start < busy.get(stretch.job, 0) and _counts_once(track, stretch, jobs[stretch.job]):
+        if interval.start < busy_until.get(interval.job, 0) and _should_count_once(track, interval, jobs[interval.job]):
             continue
-        busy[stretch.job] = stretch.end
-        end_until(stretch.start)
+        busy_until[interval.job] = interval.end
+        end_until(interval.start)
         if len(running) == track.places:
-            times.append(Crowd(stretch, running[0][0], {job for _, job in running}))
+            periods.append(Crowd(interval, running[0][0], {job for _, job in running}))
         if len(running) >= track.places:
-            times[-1].jobs.add(stretch.job)
-        heapq.heappush(running, (stretch.end, stretch.job))
+            periods[-1].jobs.add(interval.job)
+        heapq.heappush(running, (interval.end, interval.job))
     end_until(float("inf"))
-    return [crowd for crowd in times if crowd.end - crowd.cause.start >= shortest]
+    return [period for period in periods if period.end - period.cause.start >= shortest]
 
 
-def _counts_once(track: Track, stretch: Stretch, job: Job) -> bool:
-    """Whether a run is left out while another one of its job is on the track. The job's own track shows that."""
+def _should_count_once(track: Track, interval: Stretch, job: Job) -> bool:
+    """Return whether to ignore a run that overlaps another run of its job. The job's own track shows that overlap."""
     if track.kind is TrackKind.GROUP:
-        return stretch.state == COMING and not job.may_overlap
+        return interval.state == COMING and not job.may_overlap
     return track.kind is TrackKind.NODE
 
 
-# ---- In the time to come, on all tracks.
+# ---- In the future, on all tracks.
 
 
 class Overlap(NamedTuple):
@@ -84,29 +85,29 @@ class Overlap(NamedTuple):
 
 
 def coming_overlaps(
-    outlook: Outlook, in_flight: Collection[Execution], names: Collection[str], start: int, end: int
-) -> Work[tuple[list[Overlap], int | None]]:
-    """Return the overlaps in [start, end) in which one of the named jobs takes part, and the time from which some may
-    be missing. Those that make runs wait come first, then the earliest."""
-    tracks = yield from _tracks(outlook, names)
-    forecast = yield from outlook.forecast(tracks, start, end, 1)
+    timeline: Outlook, in_flight: Collection[Execution], names: Collection[str], start: TimeNs, end: TimeNs
+) -> Work[tuple[list[Overlap], TimeNs | None]]:
+    """Return the overlaps in [start, end) that involve a job in `names`, and the time from which the result may be
+    incomplete. Overlaps that make runs wait come first, and then the earliest."""
+    tracks = yield from _candidate_tracks(timeline, names)
+    forecast = yield from timeline.forecast(tracks, start, end, 1)
     runs: dict[str, list[Execution]] = {}
     for run in in_flight:
         runs.setdefault(run.job, []).append(run)
     overlaps: dict[tuple[TrackKind, str, frozenset[str]], Overlap] = {}
     for track in tracks:
-        here = (run for name in track.jobs.keys() & runs.keys() for run in runs[name])
-        stretches = (yield from outlook.past(track, here)) + (yield from forecast.on(track))
-        stretches.sort(key=attrgetter("start", "job"))
-        for crowd in (yield from crowds(track, stretches, outlook.jobs)):
-            if crowd.cause.state == COMING and crowd.end > start and any(name in names for name in crowd.jobs):
-                jobs = frozenset(crowd.jobs)
+        track_runs = (run for name in track.jobs.keys() & runs.keys() for run in runs[name])
+        intervals = (yield from timeline.past(track, track_runs)) + (yield from forecast.on(track))
+        intervals.sort(key=attrgetter("start", "job"))
+        for period in (yield from crowds(track, intervals, timeline.jobs)):
+            if period.cause.state == COMING and period.end > start and any(name in names for name in period.jobs):
+                jobs = frozenset(period.jobs)
                 key = track.kind, "" if track.kind is TrackKind.NODE else track.name, jobs
                 overlap = overlaps.setdefault(key, Overlap([track], jobs, []))
                 if overlap.tracks[-1] is not track:
                     overlap.tracks.append(track)
                 if len(overlap.tracks) == 1:
-                    overlap.times.append(crowd)
+                    overlap.times.append(period)
             yield
     ordered = sorted(
         overlaps.values(), key=lambda each: (each.tracks[0].kind is TrackKind.NODE, each.times[0].cause.start)
@@ -114,37 +115,37 @@ def coming_overlaps(
     return ordered, min(forecast.cut.values(), default=None)
 
 
-def _tracks(outlook: Outlook, names: Collection[str]) -> Work[list[Track]]:
+def _candidate_tracks(timeline: Outlook, names: Collection[str]) -> Work[list[Track]]:
     """Return the tracks on which one of the named jobs could overlap, with the jobs that could take part."""
     jobs: dict[TrackKind, list[Job]] = {kind: [] for kind in TrackKind}
-    for job in outlook.jobs.values():
-        for kind in _risks(outlook, job):
+    for job in timeline.jobs.values():
+        for kind in _overlap_kinds(timeline, job):
             jobs[kind].append(job)
         yield
     tracks: list[Track] = []
     for kind in TrackKind:
-        by_name = yield from outlook.tracks(kind, jobs[kind])
+        by_name = yield from timeline.tracks(kind, jobs[kind])
         tracks += [track for _, track in sorted(by_name.items()) if any(name in names for name in track.jobs)]
     return tracks
 
 
-def _risks(outlook: Outlook, job: Job) -> Iterator[TrackKind]:
+def _overlap_kinds(timeline: Outlook, job: Job) -> Iterator[TrackKind]:
     """Yield the kinds of tracks on which the job runs for sure, and for long enough to overlap."""
-    usual = outlook.usual(job.name)
+    usual = timeline.usual(job.name)
     if usual < SECOND:
         return
-    if (schedule := readable_schedule(job)) is not None and usual > _least_gap(schedule):
+    if (schedule := readable_schedule(job)) is not None and usual > _min_gap(schedule):
         yield TrackKind.JOB
     for kind in (TrackKind.GROUP, TrackKind.NODE):
-        if usual >= SHORTEST[kind] and outlook.homes(kind, job)[1]:
+        if usual >= SHORTEST[kind] and timeline.homes(kind, job)[1]:
             yield kind
 
 
-def _least_gap(schedule: Schedule) -> int:
-    """Return a time (ns) that lies at least between any two fires. It spares the search of most jobs' fires."""
+def _min_gap(schedule: Schedule) -> DurationNs:
+    """Return a lower bound for the time between two scheduled runs. It saves listing the runs of most jobs."""
     match schedule:
         case Shifted(inner):
-            return _least_gap(inner)
+            return _min_gap(inner)
         case Every(interval):
             return interval
         case Cron() if schedule.times.seconds.bit_count() == 1:

@@ -1,4 +1,6 @@
-"""The rows of a timeline, and the times that runs and fires take on them. All times are in ns."""
+"""Builds the *tracks* (rows) of the timeline, with the intervals of past runs and of future *fires* (scheduled times).
+
+A `Work` function yields often, so that its caller can let other tasks run."""
 
 from __future__ import annotations
 
@@ -19,17 +21,17 @@ from dkronpy.core.planner.placement.targeting import Candidates
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.planner.timing.minutes import bursts
-from dkronpy.core.values.units import MINUTE
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.util.work import Work
 
 COMING: Final = "coming"
 """The state of a fire that is not due yet."""
 POSSIBLE: Final = "possible"
-"""The same, on one of several nodes or groups that it may get."""
+"""The state of a future fire on a node or group that is only one of several candidates."""
 MAX_STEPS: Final = 60_000
-"""How many fires or bursts of them are placed, on all tracks together."""
+"""A step places one fire, or one burst of close fires, on one track."""
 MAX_STEPS_OF_JOB: Final = 10_000
-_WORST_FIRST: Final = (
+_STATES_WORST_FIRST: Final = (
     State.RUNNING, State.DISPATCHED, State.FAILED, State.TIMED_OUT, State.LOST, State.KILLED, State.MISSED,
     State.QUEUED, State.SUCCESS, State.SKIPPED,
 )  # fmt: skip
@@ -45,7 +47,7 @@ class TrackKind(StrEnum):
 
 @dataclass(slots=True)
 class Track:
-    """A job, node or concurrency group, and how many runs at a time are no overlap."""
+    """A job, node or concurrency group. Runs overlap if there are more of them at a time than `slots`."""
 
     kind: TrackKind
     name: str
@@ -55,10 +57,10 @@ class Track:
 
 
 class Stretch(msgspec.Struct, frozen=True, gc=False):
-    """The time that a run takes, or `count` fires together. `run` is None for those to come."""
+    """The time that one run takes, or `count` fires together. `run` is None for future fires."""
 
-    start: int
-    end: int
+    start: TimeNs
+    end: TimeNs
     job: str
     state: str
     count: int = 1
@@ -66,20 +68,20 @@ class Stretch(msgspec.Struct, frozen=True, gc=False):
 
 
 class Forecast(NamedTuple):
-    """The fires to come by job, and for some jobs the time from which theirs are missing."""
+    """The future fires by job. `truncated_at` has the time from which a job's fires are missing, due to work limits."""
 
     fires: dict[str, list[Stretch]]
-    cut: dict[str, int]
+    cut: dict[str, TimeNs]
 
     def on(self, track: Track) -> Work[list[Stretch]]:
-        stretches: list[Stretch] = []
-        for name, sure in track.jobs.items():
+        intervals: list[Stretch] = []
+        for name, is_certain in track.jobs.items():
             fires = self.fires.get(name, ())
-            stretches += fires if sure else [msgspec.structs.replace(each, state=POSSIBLE) for each in fires]
+            intervals += fires if is_certain else [msgspec.structs.replace(each, state=POSSIBLE) for each in fires]
             yield
-        return stretches
+        return intervals
 
-    def known_until(self, track: Track) -> int | None:
+    def known_until(self, track: Track) -> TimeNs | None:
         """Return the time from which fires are missing on the track, if any are."""
         return min((self.cut[name] for name in self.cut.keys() & track.jobs.keys()), default=None)
 
@@ -93,11 +95,11 @@ class Outlook:
     exclusions: Exclusions
     candidates: Candidates
     places: Mapping[str, int]
-    """Of the concurrency groups that are defined."""
-    now: int
+    """The number of slots of each defined concurrency group."""
+    now: TimeNs
 
-    def usual(self, name: str) -> int:
-        """Return how long a run usually takes. While few are known, the longest stands in. 0: none has succeeded."""
+    def usual(self, name: str) -> DurationNs:
+        """Return a run's usual duration, or the longest duration while few are known, or 0 if no run has succeeded."""
         state = self.state(name)
         return usual_duration(state) or state.longest
 
@@ -117,17 +119,17 @@ class Outlook:
         """Return the tracks on which these jobs may run, by name."""
         tracks: dict[str, Track] = {}
         for job in jobs:
-            names, sure = self.homes(kind, job)
+            names, is_certain = self.homes(kind, job)
             for name in names:
                 if name not in tracks:
                     tracks[name] = Track(kind, name, self.places.get(name, 1) if kind is TrackKind.GROUP else 1)
-                tracks[name].jobs[job.name] = sure
+                tracks[name].jobs[job.name] = is_certain
             yield
         return tracks
 
-    def forecast(self, tracks: Iterable[Track], start: int, end: int, unit: int) -> Work[Forecast]:
-        """Find the fires of the tracks' jobs that take time in [start, end). Those in one `unit` come as one stretch.
-        They are found in the order of time, so the limits of the work only cut off the latest."""
+    def forecast(self, tracks: Iterable[Track], start: TimeNs, end: TimeNs, unit: DurationNs) -> Work[Forecast]:
+        """Find the fires of the tracks' jobs whose runs fall into [start, end). Fires within one `unit` of time form
+        one interval. They are found in the order of time, so the work limits only cut off the latest fires."""
         weights = Counter[str]()
         for track in tracks:
             weights.update(track.jobs.keys())
@@ -135,28 +137,30 @@ class Outlook:
         heap: list[tuple[int, str, int, Stretch, Iterator[tuple[Stretch, int]]]] = []
 
         def advance(steps: Iterator[tuple[Stretch, int]]) -> None:
-            for stretch, cost in islice(steps, 1):
-                heapq.heappush(heap, (stretch.start, stretch.job, cost, stretch, steps))
+            for interval, cost in islice(steps, 1):
+                heapq.heappush(heap, (interval.start, interval.job, cost, interval, steps))
 
         for name in weights:
-            advance(self._steps(self.jobs[name], start, end, unit))
+            advance(self._future_intervals(self.jobs[name], start, end, unit))
             yield
         forecast, spent, total = Forecast({}, {}), Counter[str](), 0
         while heap:
-            time, name, cost, stretch, steps = heapq.heappop(heap)
+            time, name, cost, interval, steps = heapq.heappop(heap)
             if total >= MAX_STEPS or spent[name] >= MAX_STEPS_OF_JOB:
                 forecast.cut[name] = time
             else:
                 spent[name] += cost
                 total += cost + weights[name] - 1
-                if stretch.count:
-                    forecast.fires.setdefault(name, []).append(stretch)
+                if interval.count:
+                    forecast.fires.setdefault(name, []).append(interval)
                 advance(steps)
             yield
         return forecast
 
-    def _steps(self, job: Job, start: int, end: int, unit: int) -> Iterator[tuple[Stretch, int]]:
-        """Yield the job's stretches, each with the work that it took. Excluded fires have a count of 0."""
+    def _future_intervals(
+        self, job: Job, start: TimeNs, end: TimeNs, unit: DurationNs
+    ) -> Iterator[tuple[Stretch, int]]:
+        """Yield the job's intervals, each with its cost in steps. Fires that a calendar excludes have a count of 0."""
         if job.shadow or (schedule := readable_schedule(job)) is None:
             return
         if job.ephemeral and (only := self.exclusions.next_fire(job, schedule, self.now)) is not None:
@@ -169,27 +173,26 @@ class Outlook:
             yield Stretch(fire, stop, job.name, COMING, count), 1 if arithmetic else max(count, 1)
 
     def past(self, track: Track, executions: Iterable[Execution]) -> Work[list[Stretch]]:
-        """Return the time that the executions have taken on a track. Those of one attempt on several nodes count as
-        one, with the worst state. One that runs is expected to take its usual time."""
+        """Return the intervals of executions on a track. One attempt on several nodes gives one interval, with the
+        worst state. A running execution is expected to take its usual time."""
         attempts: dict[tuple[str, int, int], Stretch] = {}
         for run in executions:
-            elsewhere = track.kind is TrackKind.GROUP and run.concurrency_group not in ("", track.name)
-            if run.job in self.jobs and run.reason != Reason.SHADOW and not elsewhere:
-                stretch = self._taken(run)
+            in_other_group = track.kind is TrackKind.GROUP and run.concurrency_group not in ("", track.name)
+            if run.job in self.jobs and run.reason != Reason.SHADOW and not in_other_group:
+                interval = self._to_interval(run)
                 if (other := attempts.get(key := (run.job, run.group, run.attempt))) is not None:
-                    worst = min(stretch, other, key=lambda each: _WORST_FIRST.index(each.state))
-                    start, end = min(stretch.start, other.start), max(stretch.end, other.end)
-                    stretch = msgspec.structs.replace(worst, start=start, end=end)
-                attempts[key] = stretch
+                    worst = min(interval, other, key=lambda each: _STATES_WORST_FIRST.index(each.state))
+                    start, end = min(interval.start, other.start), max(interval.end, other.end)
+                    interval = msgspec.structs.replace(worst, start=start, end=end)
+                attempts[key] = interval
             yield
         return [*attempts.values()]
 
-    def _taken(self, run: Execution) -> Stretch:
+    def _to_interval(self, run: Execution) -> Stretch:
         due = run.fire or run.group
         if not run.state.ran:
-            return Stretch(
-                due, max(run.last, due), run.job, State.MISSED if run.left_out else run.state, run.count, run
-            )
+            state = State.MISSED if run.left_out else run.state
+            return Stretch(due, max(run.last, due), run.job, state, run.count, run)
         start = run.started or min(run.decided or due, self.now)
         if run.state.final:
             end = run.finished or start

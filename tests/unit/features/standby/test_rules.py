@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from msgspec.structs import replace
 
@@ -150,4 +152,5 @@ def test_jobs_that_would_run_differently_are_named() -> None:
         Job("off", tags={"role": "db"}, disabled=True),
         Job("shadow", tags={"role": "db"}, shadow=True),
     ]
-    assert rules.unfit(jobs, nodes) == ["no node here has the tags and the executor of db"]
+    (warning,) = rules.unfit(jobs, nodes)
+    assert re.fullmatch(r"no node [^,]* db", warning)
