@@ -1,21 +1,25 @@
-"""What makes nodes a cluster: settings, gossip, RPC, the election, the leader and replication. Three rules hold:
+"""Turns nodes into a cluster: settings, gossip, RPC, the election, the leader and replication. Three rules make a
+change of leader safe:
 
-1. The store is the only truth. No process holds state that can't be lost. Any server can write a job, and all of them
-   watch for changes.
-2. Raft makes failover fast, the store makes it certain. The servers elect a candidate within a fraction of a second.
-   The election only allows it to claim the lead by raising the epoch in the store.
-3. The epoch fences. Each commit of a leader depends on its epoch and on the cursor's revision. Nodes reject orders with
-   an older epoch than the newest they have seen, which they keep on disk. So a leader that was paused or cut off can
-   neither write nor start a job, and a commit that is repeated because the response was lost is only written once.
-   Epochs only order the leaders of one store, so a node also obeys one embedded store only
-   (`core/model/nodes/store_id.py`).
+1. The store is the only source of truth, so any process can be lost. Any server can write a job, and all servers watch
+for changes.
 
-An order is only valid in the session in which it was sent, and on the spool that it names. A node starts it only while
-its start lease lasts: 3 s, which the leader keeps renewing. So once a node has been out of contact for longer, none of
-its open orders can still start, and its runs can go elsewhere.
+2. Raft makes failover fast, and the store makes it certain. The servers elect a candidate within a fraction of a
+second. The candidate only becomes the leader by incrementing the epoch, a counter in the store.
 
-A store that has gone back to older data may order an execution again. The node answers with its result, or with the
-state that the runner's journal remembers (`runner/journal.py`).
+3. The epoch is a fencing token. Each commit of a leader is conditional on its epoch and on the revision of the cursor,
+the record of its progress. Nodes keep the newest epoch on disk, and reject older leaders. So a leader that was paused
+or cut off can neither write nor start a job, and a repeated commit is only written once. Epochs only order the leaders
+of one store, so a node also obeys only one embedded store (`core/model/nodes/store_id.py`).
 
-A declined order is never sent again, also while its report waits for a step. An order that was given up as `lost` never
-starts; if the node's next inventory lacks it, `cluster/leader/history_writer.py` records it as missed."""
+A dispatch, the instruction to start an execution, is only valid in the session in which it was sent, and for the spool
+directory that it names. A node only starts it during its start lease, a permission of 3 s that the leader keeps
+renewing. Once a node has been out of contact for longer, none of its dispatches can still start, and its runs can go
+elsewhere.
+
+After the store was restored from older data, an execution may be dispatched again. The node then answers with the
+result, or with the state in the runner's journal (`runner/journal.py`).
+
+A declined dispatch is never sent again, not even before the decline is committed. A dispatch that was given up as
+`lost` never starts; if the node doesn't list it after reconnecting, `cluster/leader/history_writer.py` records it as
+missed."""

@@ -1,1 +1,1 @@
-"""How the servers agree on a leader: Raft elects one, and the epoch in the store decides."""
+"""Chooses the leader. Raft elects a candidate, which only leads after it has incremented the epoch in the store."""

@@ -1,4 +1,7 @@
-"""Claiming the lead, also of a store that was restored."""
+"""Decides when a server may claim the leadership, and writes the claim to the store.
+
+To claim is to increment the epoch, a counter on which all writes of a leader are conditional. The leader then renews a
+lease record every second, which the other servers see through their watch of the store."""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from dkronpy.core.model.records import LEASE, Epoch
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import EMPTY, Mirror, Versioned
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
@@ -25,26 +29,26 @@ log = logging.getLogger(__name__)
 # Only a server that was in touch with the leader until just now can tell from its silence that it is gone. One that has
 # just started or returned may not have reached it yet. Its election only counts once renewals have stopped, too.
 #
-# The times below hold while renewals arrive every second. A slow store stretches them, by `Claims.stretch`: it is as
-# slow for the next leader, and a change of leaders only adds to its load.
+# The times below apply while renewals arrive every second. On a slow store they grow by `ClaimPolicy.slowdown_factor`,
+# because the store would be as slow for the next leader, and a change of leaders would only add to its load.
 
 RENEWAL: Final = 1.0
-"""Seconds between renewals."""
 FRESH: Final = 3.0
-"""Seconds after it asked for a renewal for which a leader lets runs start, well before its lease expires."""
+"""A leader only lets runs start for this long after it has sent a successful renewal, well before the lease expires."""
 LONGEST_FRESH: Final = 6.0
-"""The same on a slow store. With a start lease added, it must stay below the shortest `lost-after`."""
+"""The limit on a slow store. With a node's permission to start runs added, it must stay below the least
+`lost-after`."""
 SPREAD: Final = 1.0
 """Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
 STEP_DOWN: Final = LEASE + SPREAD
 """Seconds after which a leader steps down whose renewals get no answer."""
-_IN_TOUCH: Final = 1.0
+_MIN_CONTACT_SECONDS: Final = 1.0
 """Seconds for which a server must have heard the leader before a silence means something."""
-_OUT_OF_TOUCH: Final = 2.0
+_CONTACT_LOST_AFTER_SECONDS: Final = 2.0
 """Seconds without the leader after which a server counts as having been away itself."""
-_JITTER: Final = 0.25
+_RENEWAL_JITTER_SECONDS: Final = 0.25
 """Seconds by which a renewal may be late on a quick store."""
-_MOST_STRETCH: Final = 3.0
+_MAX_SLOWDOWN_FACTOR: Final = 3.0
 
 
 class Claims:
@@ -52,100 +56,103 @@ class Claims:
 
     def __init__(self, now: float, rng: random.Random) -> None:
         self._rng = rng
-        self._claimed: int | None = None
-        self._patience = 0.0
-        self._seen = 0.0
-        self._watched = 0.0
-        """When the watch last showed a change of the lease or the epoch. `_seen` also counts direct reads."""
+        self._claimed_election: int | None = None
+        self._expiry_seconds = 0.0
+        self._lease_changed_at = 0.0
+        self._watch_event_at = 0.0
+        """When the watch last showed a change of the lease or the epoch. `_lease_changed_at` also counts direct
+        reads."""
         self._waiting_since = 0.0
         self._renewal: tuple[int, float] | None = None
         """The epoch and the time of the newest renewal."""
-        self._gaps = deque([RENEWAL], maxlen=3)
+        self._renewal_gaps = deque([RENEWAL], maxlen=3)
         """Seconds between the newest renewals."""
         self._first_heard = self._last_heard = -math.inf
-        """When this server got in touch with a leader, and when it last was."""
+        """The beginning and the end of this server's latest period of contact with a leader."""
         self.saw(now)
 
     @property
     def stretch(self) -> float:
         """How many times longer than on a quick store the lease lasts now."""
-        return min(max((max(self._gaps) - _JITTER) / RENEWAL, 1.0), _MOST_STRETCH)
+        return min(max((max(self._renewal_gaps) - _RENEWAL_JITTER_SECONDS) / RENEWAL, 1.0), _MAX_SLOWDOWN_FACTOR)
 
     @property
     def watch_is_behind(self) -> bool:
         """Whether a read has found a renewal since the watch last showed one."""
-        return self._seen > self._watched
+        return self._lease_changed_at > self._watch_event_at
 
     def renewed(self, now: float, epoch: int) -> None:
         """Note that the leader of `epoch` has renewed its lease."""
         if self._renewal is not None and self._renewal[0] == epoch:
-            self._gaps.append(now - self._renewal[1])
+            self._renewal_gaps.append(now - self._renewal[1])
         self._renewal = epoch, now
         self.saw(now)
 
     def saw(self, now: float) -> None:
         """Note that the watch has shown a change of the lease or the epoch."""
-        self._watched = now
+        self._watch_event_at = now
         self.found_renewed(now)
 
     def found_renewed(self, now: float) -> None:
         """Note that the lease has changed in the store, whether or not the watch has shown that."""
-        self._seen = now
+        self._lease_changed_at = now
         self.wait(now)
 
     def wait(self, now: float) -> None:
         """Let a whole lease pass from now on before the lease counts as expired."""
         self._waiting_since = now
-        self._patience = LEASE * self.stretch + self._rng.random() * SPREAD
+        self._expiry_seconds = LEASE * self.stretch + self._rng.random() * SPREAD
 
     def fresh(self, now: float) -> bool:
-        """Whether the lease has changed in the last `FRESH` seconds, stretched."""
-        return now - self._seen <= FRESH * self.stretch
+        return now - self._lease_changed_at <= FRESH * self.stretch
 
     def follows(self, now: float) -> bool:
         """Whether the watch has shown a leader within the last lease. A server whose watch is stuck may know from reads
         that there is a leader, but sees nothing of its work."""
-        return now - self._watched <= LEASE * self.stretch
+        return now - self._watch_event_at <= LEASE * self.stretch
 
     def heard(self, now: float) -> None:
         """Note that this server hears the leader in the election, and sees its renewals."""
-        if now - self._last_heard > _OUT_OF_TOUCH:
+        if now - self._last_heard > _CONTACT_LOST_AFTER_SECONDS:
             self._first_heard = now
         self._last_heard = now
 
     def unled(self, now: float) -> None:
-        """Note that the cluster has never had a leader. This server is in touch with the first one from its claim
-        on."""
+        """Record that the cluster has never had a leader. This counts as contact, so that the first leader can be
+        replaced quickly right after its claim."""
         self._first_heard, self._last_heard = -math.inf, now
 
     def was_in_touch(self, now: float) -> bool:
-        """Whether this server has heard the leader for a while, and until lately."""
-        return now - self._last_heard <= _OUT_OF_TOUCH and self._last_heard - self._first_heard >= _IN_TOUCH
+        """Return whether this server had steady contact with the leader until a moment ago."""
+        return (
+            now - self._last_heard <= _CONTACT_LOST_AFTER_SECONDS
+            and self._last_heard - self._first_heard >= _MIN_CONTACT_SECONDS
+        )
 
     def released(self) -> None:
         """Note that the leader has given up the lead. The first server to see it may claim, the others a little
         later."""
-        self._seen = self._watched = self._waiting_since = -math.inf
-        self._patience = 0.0
+        self._lease_changed_at = self._watch_event_at = self._waiting_since = -math.inf
+        self._expiry_seconds = 0.0
 
     def due(self, now: float, election: int | None) -> bool:
         """Whether to claim now. `election` is the number of the election that this server has won, or None."""
-        return self.permits(election) or now - self._waiting_since > self._patience
+        return self.permits(election) or now - self._waiting_since > self._expiry_seconds
 
     def permits(self, election: int | None) -> bool:
         """Whether the election permits a claim. If not, only an expired lease does."""
-        return election is not None and election != self._claimed
+        return election is not None and election != self._claimed_election
 
     def claimed(self, now: float, election: int | None) -> None:
         """Note that this server is about to claim."""
-        self._claimed = election
+        self._claimed_election = election
         self.wait(now)
 
     def permit_again(self) -> None:
-        """Let the same election permit another claim: the last one failed or its outcome is unknown, or another leader
-        is gone. Servers that were not elected wait for another lease, so that not all claim at once when the store
+        """Let the same election permit another claim, because the last claim may have failed or another leader is gone.
+        Servers that were not elected wait a whole lease, so that not all of them claim at once when the store
         returns."""
-        self._claimed = None
+        self._claimed_election = None
 
 
 class Deposed(Exception):
@@ -166,7 +173,7 @@ class Emptied(StoreError):
 
 
 async def claim(
-    store: Store, keys: Keys, node: str, now: Callable[[], int], guards: Sequence[Guard] = (), *, seen: int = 0
+    store: Store, keys: Keys, node: str, now: Callable[[], TimeNs], guards: Sequence[Guard] = (), *, seen: int = 0
 ) -> Versioned[Epoch]:
     """Raise the epoch above all that were `seen`, if the guards hold. Return it with its revision, which guards every
     write of this leader.
@@ -176,15 +183,15 @@ async def claim(
     entry = await store.get(keys.epoch())
     if entry is None and seen:
         raise Emptied(EMPTY)
-    before = 0 if entry is None else keys.epoch.decode(entry.value).epoch
-    epoch = Epoch(max(before, seen) + 1, node, now())
+    stored_epoch = 0 if entry is None else keys.epoch.decode(entry.value).epoch
+    epoch = Epoch(max(stored_epoch, seen) + 1, node, now())
     if all(guard.key != keys.epoch() for guard in guards):  # the caller may insist on the epoch that it has seen
         guards = [Guard(keys.epoch(), 0 if entry is None else entry.revision), *guards]
     return Versioned(epoch, await store.commit(guards, [Put(keys.epoch(), encode(epoch))]))
 
 
 async def outbid(
-    store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], int]
+    store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], TimeNs]
 ) -> Versioned[Epoch]:
     """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
     epoch = Epoch(max(stored.value.epoch, seen) + 1, stored.value.node, now())
@@ -200,8 +207,8 @@ async def outbid(
 
 
 async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
-    """Write what this server's mirror remembers, if the store still lacks it. Return when the mirror shows it. Raises
-    the store's errors; Conflict if another server leads."""
+    """Restore the runs that the mirror, this server's in-memory copy, had before the store was rolled back. Return once
+    the mirror shows them. Raises StoreError, which is a conflict if another server leads."""
     rollback, cursor = mirror.rollback, mirror.cursor
     if rollback is None:
         return

@@ -1,4 +1,4 @@
-"""Whether a server's clock is good enough to lead."""
+"""Compares the servers' clocks, so that a server with a wrong clock does not lead, and detects clock jumps."""
 
 from __future__ import annotations
 
@@ -8,30 +8,30 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from aiohttp import ClientError, web
+from aiohttp import ClientError
 
-from dkronpy.cluster.rpc.channel import ChannelError, Keys, Offset, answer, greet
+from dkronpy.cluster.rpc.channel import ChannelError, Keys, Offset
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
 
 # ---- Decides whether this server's clock is good enough to lead, from the measured offsets of the other servers'
-# clocks. Pure.
+# clocks.
 #
 # The reference is the median of all servers' clocks, this one included. Some server always has the median, so at least
 # one may lead, and one wrong clock among three does not move it.
 
 LIMIT: Final = 1 * SECOND
-"""Distance (ns) from the median beyond which a server does not claim the lead."""
+"""A server whose clock is further than this from the median does not claim the leadership."""
 VALID: Final = 20.0
-"""Seconds for which a measurement is valid."""
 
 
-def apart(now: int) -> int:
-    """Return the difference (ns) between the wall clock, which says `now`, and a clock that can't be set and keeps
+def apart(now: TimeNs) -> DurationNs:
+    """Return the difference between the wall clock, which says `now`, and a clock that can't be set and keeps
     running while the machine sleeps. It only changes when the wall clock is set."""
     return now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
@@ -39,83 +39,80 @@ def apart(now: int) -> int:
 class Jumps:
     """Notices when the wall clock is set. Gradual corrections by NTP do not count."""
 
-    def __init__(self, apart: int) -> None:
-        self._apart = apart
+    def __init__(self, wall_offset: DurationNs) -> None:
+        self._wall_offset = wall_offset
 
-    def check(self, apart: int) -> int:
-        """Return by how much (ns) the wall clock was set since the last check; 0 for less than `LIMIT`."""
-        jump, self._apart = apart - self._apart, apart
+    def check(self, wall_offset: DurationNs) -> DurationNs:
+        """Return how far the wall clock has jumped since the last check, or 0 for a small jump. The argument is the
+        current `wall_clock_offset`."""
+        jump, self._wall_offset = wall_offset - self._wall_offset, wall_offset
         return jump if abs(jump) > LIMIT else 0
 
 
 class Clocks:
-    """What one server knows of the others' clocks. `now` is in seconds of a monotonic clock. `apart` shows when this
-    server's clock is set; earlier measurements then still show how far it is off."""
+    """The measured offsets of the other servers' clocks. `now` is in monotonic seconds. If this server's own clock
+    jumps, the earlier measurements are adjusted by the jump."""
 
-    def __init__(self, apart: Callable[[], int] = lambda: apart(time.time_ns())) -> None:
-        self._apart = apart
-        self._offsets: dict[str, tuple[float, int, Offset]] = {}
+    def __init__(self, apart: Callable[[], DurationNs] = lambda: apart(time.time_ns())) -> None:
+        self._read_wall_offset = apart
+        self._offsets: dict[str, tuple[float, DurationNs, Offset]] = {}
 
     def measured(self, peer: str, offset: Offset, now: float) -> None:
-        """Record the offset of a peer's clock."""
-        self._offsets[peer] = now, self._apart(), offset
+        self._offsets[peer] = now, self._read_wall_offset(), offset
 
     def known(self, now: float) -> bool:
-        """Whether there is a valid measurement."""
-        return bool(self._valid(now))
+        return bool(self._valid_offsets(now))
 
     def worst(self, now: float) -> float:
         """Return the largest distance from any peer's clock, in seconds."""
-        return max((abs(offset.ahead) for offset in self._valid(now)), default=0) / SECOND
+        return max((abs(offset.ahead) for offset in self._valid_offsets(now)), default=0) / SECOND
 
-    def off(self, now: float) -> int:
-        """Return how far (ns) this clock is at least ahead of the median (negative: behind), given the error of
+    def off(self, now: float) -> DurationNs:
+        """Return how far this clock is at least ahead of the median (negative: behind), given the error of
         measurement. With an even number of servers, any time between the two in the middle counts as the median."""
         if not self._offsets:
             return 0
-        ahead = sorted([0, *self._ahead(now)])
+        ahead = sorted([0, *self._certain_offsets(now)])
         low, high = ahead[(len(ahead) - 1) // 2], ahead[len(ahead) // 2]
-        return -high if high < 0 else -low if low > 0 else 0
+        if high < 0:
+            return -high
+        return -max(low, 0)
 
     def fault(self, now: float) -> str | None:
-        """Return why this server may not lead, as a message for people, or None if its clock is good."""
-        off = self.off(now)
-        if abs(off) <= LIMIT:
+        """Return why this server may not lead, as a message for users, or None if its clock is good."""
+        skew = self.off(now)
+        if abs(skew) <= LIMIT:
             return None
-        where = "ahead of" if off > 0 else "behind"
-        return f"its clock is {abs(off) / SECOND:.1f} s {where} the other servers': set it, and keep it right with NTP"
+        where = "ahead of" if skew > 0 else "behind"
+        return f"its clock is {abs(skew) / SECOND:.1f} s {where} the other servers': set it, and keep it right with NTP"
 
-    def _ahead(self, now: float) -> list[int]:
+    def _certain_offsets(self, now: float) -> list[DurationNs]:
         """Return how far the peers are ahead at least, so that a slow message makes no clock look wrong."""
-        ahead: list[int] = []
-        for offset in self._valid(now):
+        ahead: list[DurationNs] = []
+        for offset in self._valid_offsets(now):
             certain = max(abs(offset.ahead) - offset.error, 0)
             ahead.append(certain if offset.ahead > 0 else -certain)
         return ahead
 
-    def _valid(self, now: float) -> list[Offset]:
+    def _valid_offsets(self, now: float) -> list[Offset]:
         """Return the valid measurements, corrected if this clock was set since."""
         valid: list[Offset] = []
-        here = self._apart()
-        for at, before, offset in self._offsets.values():
+        wall_offset = self._read_wall_offset()
+        for at, earlier_wall_offset, offset in self._offsets.values():
             if now - at <= VALID:
-                jump = here - before
+                jump = wall_offset - earlier_wall_offset
                 valid.append(Offset(offset.ahead - jump, offset.error) if abs(jump) > LIMIT else offset)
         return valid
 
 
-# ---- Compares the servers' clocks every few seconds. The greeting of a connection carries the time, authenticated with
+# ---- Compares the servers' clocks every few seconds. The RPC handshake carries the time, authenticated with
 # the cluster's key.
 
 PATH = "/lanes/clock"
-KIND = "clock"
+_ENDPOINT = RpcEndpoint(PATH, request_type=int, response_type=int, max_frame_bytes=4096)
 INTERVAL = 5.0
-"""Seconds between two comparisons."""
 FIRST = 0.5
-"""Seconds between two attempts while there is no peer to compare with."""
-MAX_FRAME = 4096
 WITHIN = 3.0
-"""Seconds that a comparison may take."""
 
 
 async def compare(
@@ -128,18 +125,18 @@ async def compare(
 ) -> None:
     """Compare this server's clock with its peers' until cancelled. `report` gets the largest offset in seconds. Log
     when the clock becomes wrong, and when it is right again."""
-    wrong = False
+    was_skewed = False
     while True:
-        offsets = await compare_once(dialer, name, keys, peers, clocks)
+        has_peers = await compare_once(dialer, name, keys, peers, clocks)
         now = time.monotonic()
         report(clocks.worst(now))
         fault = clocks.fault(now)
-        if fault is not None and not wrong:
+        if fault is not None and not was_skewed:
             log.error("this server does not claim the lead: %s", fault)
-        elif fault is None and wrong:
+        elif fault is None and was_skewed:
             log.info("the clock agrees with the other servers' clocks again")
-        wrong = fault is not None
-        await asyncio.sleep(INTERVAL if offsets else FIRST)
+        was_skewed = fault is not None
+        await asyncio.sleep(INTERVAL if has_peers else FIRST)
 
 
 async def compare_once(
@@ -150,8 +147,7 @@ async def compare_once(
     clocks: Clocks,
     within: float = WITHIN,
 ) -> bool:
-    """Compare this server's clock with those of all peers that answer `within` these seconds. Return whether there are
-    any peers."""
+    """Measure the clocks of all peers that answer in time. Return whether there are any peers."""
     others = [member for member in peers() if member.alive and member.name != name]
 
     async def compare_with(member: Member) -> None:
@@ -167,23 +163,17 @@ async def measure(dialer: Dialer, name: str, keys: Keys, member: Member, within:
     """Return how far a member's clock is ahead of this node's, or None if the member does not answer."""
     address = member.tags["rpc_addr"]
     try:
-        async with asyncio.timeout(within), dialer.connect(address, PATH, longest=MAX_FRAME) as socket:
-            channel = await greet(socket, KIND, name, keys, int)
-            if channel.peer != member.name:
-                raise ChannelError(f"{address} is {channel.peer}, not {member.name}")
+        async with asyncio.timeout(within), _ENDPOINT.connect(dialer, name, keys, address, member.name) as channel:
             return channel.offset
     except (ChannelError, ClientError, OSError) as error:
         log.debug("can't compare clocks: %s", error, extra={"peer": member.name})
         return None
 
 
-def handler(name: str, keys: Keys, clock: Callable[[], int] = time.time_ns) -> Handler:
-    """Return the handler of `PATH`. It greets the peer, which tells the time, and hangs up."""
+def handler(name: str, keys: Keys, clock: Callable[[], TimeNs] = time.time_ns) -> Handler:
+    """Return the handler of `PATH`."""
 
-    async def serve(socket: web.WebSocketResponse) -> None:
-        try:
-            await answer(socket, KIND, name, keys, int, clock)
-        except ChannelError as error:
-            log.debug("a peer did not compare clocks: %s", error)
+    async def hang_up(_: object) -> None:
+        """Do nothing, because the handshake has already carried the time."""
 
-    return websocket_handler(serve, max_msg_size=MAX_FRAME)
+    return _ENDPOINT.channel_handler(name, keys, hang_up, clock=clock)

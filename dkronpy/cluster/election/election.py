@@ -1,4 +1,4 @@
-"""A server's part in the elections."""
+"""Runs a server's part in the Raft election: waits for the expected servers, connects to them, and drives Raft."""
 
 from __future__ import annotations
 
@@ -6,15 +6,18 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection, Sequence
+from functools import partial
 from typing import Any, Final
 
-from aiohttp import ClientError, web
+from aiohttp import ClientError
 
 from dkronpy.cluster.election.raft import BadMessage, Raft
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, answer, converse, greet
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member, Peer, PeerState
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -24,9 +27,7 @@ log = logging.getLogger(__name__)
 PATIENCE: Final = 5.0
 """Seconds to wait for the others if the store shows that the cluster has had a leader before."""
 FIRST_WARNING: Final = 2.0
-"""Seconds until a server warns that others are missing."""
 REPEAT_WARNING: Final = 600.0
-"""Seconds until it warns again."""
 
 
 class Bootstrap:
@@ -34,19 +35,19 @@ class Bootstrap:
 
     def __init__(self, expect: int, now: float) -> None:
         self._expect = expect
-        self._patient_until = now + PATIENCE
+        self._deadline = now + PATIENCE
         self._warn_at = now + FIRST_WARNING
         self.complete = expect <= 1
         """Whether all expected servers have been seen at the same time."""
         self.done = self.complete
         """Whether this server has stopped waiting."""
         self.fault: str | None = None
-        """How many servers this one waits for and which it sees, as a message for people."""
+        """How many servers this one waits for and which it sees, as a message for users."""
 
     def update(self, servers: Collection[str], now: float, *, led: bool) -> None:
-        """Handle the names of the known servers, this one included. `led` says whether the cluster has had a leader."""
+        """Update the state from the names of the known servers, including this one."""
         self.complete = self.complete or len(servers) >= self._expect
-        self.done = self.done or self.complete or (led and now >= self._patient_until)
+        self.done = self.done or self.complete or (led and now >= self._deadline)
         seen = f"{len(servers)}: {', '.join(sorted(servers))}"
         self.fault = None if self.done else f"waits for {self._expect} servers, sees {seen}"
 
@@ -62,18 +63,15 @@ class Bootstrap:
 # it.
 
 PATH = "/lanes/election"
-KIND = "election"
-MAX_FRAME = 1 << 16
 HEARTBEAT = 4.0
-"""Seconds between pings. A connection is closed if a ping is not answered within half of that. A machine may freeze for
-a short time without causing an election, so this is longer. The election notices a silent leader much earlier."""
+"""A connection closes if a ping is not answered within half of this. The interval is long, so that a briefly frozen
+machine causes no election. Raft's own heartbeat detects a silent leader much earlier."""
 RETRY = 0.2
-"""Seconds between attempts to reach a server."""
 CONNECTING = 3.0
-"""The longest time (seconds) for one attempt. TCP alone retries less and less often, and would notice late that a
-server is back."""
+"""Without this limit, TCP would retry less and less often, and notice late that a server is back."""
 
 Message = dict[str, Any]
+_ENDPOINT = RpcEndpoint(PATH, Message, Message, max_frame_bytes=1 << 16, heartbeat_seconds=HEARTBEAT)
 
 
 class ElectionConnections:
@@ -84,10 +82,10 @@ class ElectionConnections:
         self._dialer = dialer
         self._name = name
         self._keys = keys
-        self._changed = changed
+        self._on_change = changed
         self._channels: dict[str, Channel[Message]] = {}
         self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
-        """By peer and address."""
+        """The task that maintains each connection, by peer name and address."""
 
     def send(self, peer: str, message: Message) -> None:
         """Send a message to a peer. It is lost if there is no connection."""
@@ -104,34 +102,25 @@ class ElectionConnections:
         for gone in self._tasks.keys() - addresses.items():
             self._tasks.pop(gone).cancel()
         for peer, address in addresses.items() - self._tasks.keys():
-            connection = self._keep(peer, address)
+            connection = run_periodically(partial(self._connect, peer, address), RETRY)
             self._tasks[peer, address] = needed(group, connection, f"the election connection to {peer}")
 
-    async def _keep(self, peer: str, address: str) -> None:
-        while True:
-            try:
-                async with (
-                    asyncio.timeout(CONNECTING) as connecting,
-                    self._dialer.connect(address, PATH, longest=MAX_FRAME, heartbeat=HEARTBEAT) as socket,
-                ):
-                    channel: Channel[Message] = await greet(socket, KIND, self._name, self._keys, Message)
-                    if channel.peer != peer:
-                        raise ChannelError(f"{address} is {channel.peer}, not {peer}")
-                    connecting.reschedule(None)
-                    await self._use(peer, channel)
-            except (ChannelError, ClientError, OSError) as error:
-                log.debug("no election connection: %s", error, extra={"peer": peer})
-            await asyncio.sleep(RETRY)
+    async def _connect(self, peer: str, address: str) -> None:
+        try:
+            async with _ENDPOINT.connect(self._dialer, self._name, self._keys, address, peer, CONNECTING) as channel:
+                await self._run_channel(peer, channel)
+        except (ChannelError, ClientError, OSError) as error:
+            log.debug("no election connection: %s", error, extra={"peer": peer})
 
-    async def _use(self, peer: str, channel: Channel[Message]) -> None:
+    async def _run_channel(self, peer: str, channel: Channel[Message]) -> None:
         self._channels[peer] = channel
-        self._changed(peer, True)
+        self._on_change(peer, True)
         try:
             await converse(channel, _reject)
         finally:
             if self._channels.get(peer) is channel:  # the peer may have a connection at another address by now
                 del self._channels[peer]
-                self._changed(peer, False)
+                self._on_change(peer, False)
 
 
 def _reject(_: Message) -> None:
@@ -139,23 +128,15 @@ def _reject(_: Message) -> None:
 
 
 def handler(name: str, keys: Keys, receive: Callable[[str, Message], None]) -> Handler:
-    """Return the handler of `PATH`. It passes on what peers send."""
-
-    async def serve(socket: web.WebSocketResponse) -> None:
-        try:
-            channel: Channel[Message] = await answer(socket, KIND, name, keys, Message)
-            await converse(channel, lambda message: receive(channel.peer, message))
-        except ChannelError as error:
-            log.debug("an election connection has ended: %s", error)
-
-    return websocket_handler(serve, max_msg_size=MAX_FRAME, heartbeat=HEARTBEAT)
+    """Return the handler of `PATH`, which calls `receive` with the peer's name and each message."""
+    return _ENDPOINT.channel_handler(name, keys, lambda channel: converse(channel, partial(receive, channel.peer)))
 
 
 # ---- This server's part in the elections: Raft among the servers that are known, once enough of them are there.
 
 
 class Election:
-    """`servers` returns the known servers, this one included. The first election waits for `expect` of them."""
+    """Runs Raft among the known `servers`, which include this one. The first election waits for `expect` servers."""
 
     def __init__(
         self, name: str, connections: ElectionConnections, servers: Callable[[], Sequence[Member]], expect: int
@@ -174,7 +155,7 @@ class Election:
 
     @property
     def fault(self) -> str | None:
-        """Why there is no election, as a message for people."""
+        """Why there is no election, as a message for users."""
         return self._bootstrap.fault
 
     @property
@@ -190,7 +171,6 @@ class Election:
         return peers(self._servers(), reached, self.leader)
 
     def received(self, peer: str, message: Message) -> None:
-        """Handle a peer's message."""
         if self.raft is None:
             return
         try:
@@ -204,7 +184,7 @@ class Election:
             (self.raft.connected if up else self.raft.disconnected)(peer)
 
     def tick(self, group: asyncio.TaskGroup, *, eligible: bool, led: bool) -> None:
-        """Handle changes among the servers, and let Raft act. `led` says whether the cluster has had a leader."""
+        """Handle changes in the set of servers, and let Raft act. `eligible` says whether this server may lead."""
         servers = {member.name: member.tags["rpc_addr"] for member in self._servers() if member.name != self._name}
         now = time.monotonic()
         self._bootstrap.update([self._name, *servers], now, led=led)

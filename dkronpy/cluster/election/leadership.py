@@ -1,13 +1,13 @@
-"""How a server becomes the leader and steps down.
+"""Runs the state machine in which a server becomes the leader and steps down.
 
              may claim           epoch raised          stop
     follow ────────────► claim ──────────────► lead ──────────► hand over
        ▲                   │                    │
        └────── failed ─────┴───── step down ────┘
 
-Raft elects a server quickly, but promises nothing: an election only permits a claim. The epoch in the store decides who
-leads, and the lease shows the other servers that the leader is there. A server that has its store to itself
-claims at once and needs neither election nor lease."""
+Raft elects a server quickly, but that only permits a claim: the attempt to increment the epoch in the store, which
+decides who leads. The leader keeps renewing a lease, which the other servers see in their mirror (in-memory copy) of
+the store. A server that has its store to itself claims at once, and needs neither election nor lease."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.storage.catalog.writing import guard
 from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, Renewal, Store, StoreError
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import TaskEnded, leaves, needed
 
 log = logging.getLogger(__name__)
 
 RECLAIM = 1.0
-"""Seconds until the next claim after the store has failed."""
 HANDOVER = 5.0
 """Seconds that a stopping leader waits for another server's claim."""
 SHOWN = 10.0
@@ -52,10 +52,10 @@ RETURNING = 1.0
 
 
 class Term(Protocol):
-    """One epoch of leading."""
+    """The leader's work during one epoch."""
 
     async def run(self) -> None:
-        """Lead until `stop`. Raises Deposed when the lead is lost."""
+        """Lead until `stop`. Raises LeadershipLostError when the lead is lost."""
         ...
 
     def stop(self) -> None:
@@ -64,8 +64,8 @@ class Term(Protocol):
 
 
 class Leadership:
-    """Takes one server through these states. `begin` makes the term for an epoch. `unable` returns why this server may
-    not lead now, or None. A server alone has no `election` until `share_store`."""
+    """Moves one server through the states above. `why_ineligible` returns why the server may not lead now, or None. A
+    single server has no `election` until `share_store` is called."""
 
     def __init__(
         self,
@@ -88,8 +88,8 @@ class Leadership:
         """Set once there is an election."""
         if election is not None:
             self._shared.set()
-        self._unable = unable
-        self._begin = begin
+        self._why_ineligible = unable
+        self._create_term = begin
         self._claims = claims
         self._stopping = asyncio.Event()
         self._may_claim = asyncio.Event()
@@ -100,32 +100,31 @@ class Leadership:
         """The epoch that this server leads; 0 while it does not lead."""
         self._lease: Lease | None = None
         """The newest lease that the mirror has shown."""
-        self._began = 0.0
+        self._watch_started_at = 0.0
         """When (monotonic) this server began to watch the lease."""
         self._first_revision = 0
-        """The mirror's revision at that time."""
-        self._highest = 0
-        """The highest epoch that this server knows of."""
-        self._last_led = 0
+        """The mirror's revision when this server began to watch the lease."""
+        self._highest_epoch = 0
+        self._last_own_epoch = 0
         """The newest epoch that this server has led. If the store shows a lower one, it was restored."""
         self._claiming = False
         """Whether this server claims the lead, or has it."""
-        self._returned = 0.0
+        self._raft_transferred_at = 0.0
         """When (monotonic) this server last handed its elected role to the leader."""
-        self._renewed = 0.0
+        self._renewed_at = 0.0
         """When (monotonic) the newest successful claim or renewal was begun."""
 
     @property
     def holds_lease(self) -> bool:
-        """Whether this server leads and has renewed its lease within `FRESH`, even if it hung since."""
+        """Whether this server leads and has renewed its lease recently. This expires even if the process was frozen."""
         fresh = min(FRESH * self._claims.stretch, LONGEST_FRESH)
-        return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed < fresh)
+        return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed_at < fresh)
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
-        unsubscribe = self._mirror.subscribe(self._watch, self._keys.lease, self._keys.epoch)
-        self._began, self._first_revision = time.monotonic(), self._mirror.revision
-        self._claims.wait(self._began)
+        unsubscribe = self._mirror.subscribe(self._on_store_change, self._keys.lease, self._keys.epoch)
+        self._watch_started_at, self._first_revision = time.monotonic(), self._mirror.revision
+        self._claims.wait(self._watch_started_at)
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
@@ -146,7 +145,7 @@ class Leadership:
     def share_store(self, election: Election) -> None:
         """Begin to vote, and to renew the lease while leading. Call this before any other server can use the store: so
         far, nobody else can have claimed the lead, which is as good as a renewal."""
-        self._election, self._renewed = election, time.monotonic()
+        self._election, self._renewed_at = election, time.monotonic()
         self._shared.set()
 
     def stop(self) -> None:
@@ -165,62 +164,64 @@ class Leadership:
             await self._may_claim.wait()
         return not self._stopping.is_set()
 
-    def _won(self) -> int | None:
+    def _won_election(self) -> int | None:
         """Return the number of the election that this server has won and may claim with, or None."""
         election = self._election
         if election is None or election.raft is None or not election.won:
             return None
         raft, now = election.raft, time.monotonic()
-        unsure = self._renewing(now) is not None and not self._knows_of_end(now)
-        return None if unsure or self._other_leader(raft, now) is not None else raft.term
+        unsure = self._renewing_leader(now) is not None and not self._is_leader_known_gone(now)
+        return None if unsure or self._healthy_other_leader(raft, now) is not None else raft.term
 
-    def _renewing(self, now: float) -> str | None:
+    def _renewing_leader(self, now: float) -> str | None:
         """Return the leader if it is another server and may still be renewing its lease."""
         stored = self._mirror.epoch
-        if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_led:
+        if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_own_epoch:
             return None
-        starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
+        starting = self._lease is None and now - self._watch_started_at < FRESH  # it can't have seen a renewal yet
         renews = starting or self._claims.fresh(now)  # a new leader's claim counts as its first renewal
         return stored.value.node if renews else None
 
-    def _knows_of_end(self, now: float) -> bool:
-        """Whether this server's election shows that the leader is gone or gives way, whatever the lease says."""
+    def _is_leader_known_gone(self, now: float) -> bool:
+        """Return whether Raft shows that the leader is gone or is handing over, whatever the lease says."""
         raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
-        given = raft is not None and stored is not None and raft.given_by == stored.value.node
-        return given or self._claims.was_in_touch(now)
+        was_handed_over = raft is not None and stored is not None and raft.given_by == stored.value.node
+        return was_handed_over or self._claims.was_in_touch(now)
 
-    def _other_leader(self, raft: Raft, now: float) -> str | None:
+    def _healthy_other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
-        leader = self._renewing(now)
-        gives_way = raft.given_by == leader and self._claims.permits(raft.term)
-        return leader if leader is not None and raft.hears(leader) and not gives_way else None
+        leader = self._renewing_leader(now)
+        is_handing_over = raft.given_by == leader and self._claims.permits(raft.term)
+        return leader if leader is not None and raft.hears(leader) and not is_handing_over else None
 
     async def _vote(self, group: asyncio.TaskGroup) -> None:
         await self._shared.wait()
         election = self._election
         assert election is not None, "a shared store has an election"
-        while True:
-            eligible = self._unable() is None and not self._stopping.is_set()
+
+        def tick() -> None:
+            eligible = self._why_ineligible() is None and not self._stopping.is_set()
             election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
             if election.raft is not None:
                 now = time.monotonic()
                 if self._mirror.epoch is None:
                     self._claims.unled(now)
-                elif self._other_leader(election.raft, now) is not None:
+                elif self._healthy_other_leader(election.raft, now) is not None:
                     self._claims.heard(now)
-                self._return_election(election.raft, now)
-                if eligible and not self._claiming and self._claims.due(now, self._won()):
+                self._transfer_raft_role(election.raft, now)
+                if eligible and not self._claiming and self._claims.due(now, self._won_election()):
                     self._may_claim.set()
-            await asyncio.sleep(TICK)
 
-    def _return_election(self, raft: Raft, now: float) -> None:
+        await run_periodically(tick, TICK)
+
+    def _transfer_raft_role(self, raft: Raft, now: float) -> None:
         """If Raft has elected this server although another one leads, hand the elected role to the leader. Otherwise
         only the lease would show when the leader is gone."""
-        if raft.elected and not self._claiming and now - self._returned >= RETURNING:
-            leader = self._other_leader(raft, now)
+        if raft.elected and not self._claiming and now - self._raft_transferred_at >= RETURNING:
+            leader = self._healthy_other_leader(raft, now)
             if leader is not None:
-                self._returned = now
+                self._raft_transferred_at = now
                 raft.hand_over(leader)
 
     def connection_changed(self, peer: str, up: bool) -> None:
@@ -231,7 +232,7 @@ class Leadership:
         if not up and self._mirror.epoch is not None and peer == self._mirror.epoch.value.node:
             self._claims.permit_again()  # if the leader was not the elected server, Raft does not miss it
 
-    def _watch(self, changes: Sequence[Change]) -> None:
+    def _on_store_change(self, changes: Sequence[Change]) -> None:
         for change in changes:
             if change.kind == self._keys.lease.name:
                 self._lease = change.new
@@ -248,8 +249,8 @@ class Leadership:
 
     def _note_epoch(self) -> None:
         if self._mirror.epoch is not None:
-            self._highest = max(self._highest, self._mirror.epoch.value.epoch)
-            if self._mirror.epoch.value.epoch < self._last_led:
+            self._highest_epoch = max(self._highest_epoch, self._mirror.epoch.value.epoch)
+            if self._mirror.epoch.value.epoch < self._last_own_epoch:
                 # This server remembers the runs that the store has lost. The former leader that the store names may
                 # have restarted since, and would start them again.
                 self._claims.permit_again()
@@ -258,16 +259,16 @@ class Leadership:
 
     async def _claim(self) -> Versioned[Epoch] | None:
         """Claim the lead. Return the epoch, or None if that fails."""
-        begun, won = time.monotonic(), self._won()
+        started_at, won = time.monotonic(), self._won_election()
         permitted = self._election is None or self._claims.permits(won)
-        if not permitted and not self._claims.due(begun, won):  # a renewal has arrived since this task was woken
+        if not permitted and not self._claims.due(started_at, won):  # a renewal has arrived since this task was woken
             return None
-        self._claims.claimed(begun, won)
+        self._claims.claimed(started_at, won)
         try:
-            guards = await (self._permitted_claim(begun) if permitted else self._expired_lease())
+            guards = await (self._guards_after_election(started_at) if permitted else self._guards_after_expiry())
             if guards is None:
                 return None
-            epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest)
+            epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest_epoch)
         except Conflict:
             log.info("another server claimed the lead first")
             return None
@@ -276,26 +277,26 @@ class Leadership:
             self._claims.permit_again()
             await asyncio.sleep(RECLAIM)
             return None
-        self._renewed = begun
+        self._renewed_at = started_at
         return epoch
 
-    async def _permitted_claim(self, now: float) -> Sequence[Guard] | None:
-        """Return the guards of a claim that an election permits. Return None if this server has to watch another one's
-        lease first. Raises the store's errors."""
-        if self._election is None or self._knows_of_end(now):
+    async def _guards_after_election(self, now: float) -> Sequence[Guard] | None:
+        """Return the commit conditions for a claim after a won election, or None if another server's lease has to
+        expire first. Raises StoreError."""
+        if self._election is None or self._is_leader_known_gone(now):
             return ()
         entry = await self._store.get(self._keys.epoch())  # the mirror of a server that was away may be behind
         if entry is not None and self._keys.epoch.decode(entry.value).node == self._name:
             return (Guard(entry.key, entry.revision),)
-        guards = await self._expired_lease()
+        guards = await self._guards_after_expiry()
         if guards is None:
             self._claims.permit_again()
         return guards
 
-    async def _expired_lease(self) -> Sequence[Guard] | None:
-        """Return the guards of a claim that an expired lease permits: nobody has renewed it or claimed the lead since.
-        Return None if it was renewed after all, and this server has yet to read that change, for example because it was
-        suspended. Raises the store's errors."""
+    async def _guards_after_expiry(self) -> Sequence[Guard] | None:
+        """Return the commit conditions for a claim after the lease has expired: nobody has renewed or claimed since.
+        Return None if there is a renewal that this server has missed, for example while it was suspended. Raises
+        StoreError."""
         expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
         entry = await self._store.get(self._keys.lease())
         lease = None if entry is None else self._keys.lease.decode(entry.value)
@@ -310,15 +311,15 @@ class Leadership:
     # ---- lead, step down
 
     async def _lead(self, epoch: Versioned[Epoch]) -> Versioned[Epoch] | None:
-        """Lead until this server steps down. Return a higher epoch to lead on with, if a node demands one."""
+        """Lead until this server steps down. If a node has seen a higher epoch, return a new epoch to continue with."""
         seen = 0
         extra = {"epoch": epoch.value.epoch}
         try:
             async with asyncio.TaskGroup() as group:
                 renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
                 await self._catch_up(epoch)
-                self._term = term = self._begin(epoch)
-                self.epoch = self._last_led = epoch.value.epoch
+                self._term = term = self._create_term(epoch)
+                self.epoch = self._last_own_epoch = epoch.value.epoch
                 if self._stopping.is_set():
                     term.stop()
                 await asyncio.wait([needed(group, term.run(), "leading", asked=self._stopping.is_set)])
@@ -335,11 +336,11 @@ class Leadership:
         finally:
             self._term = None
             self.epoch = 0
-        return await self._outbid(epoch, seen) if seen else None
+        return await self._raise_epoch_above(epoch, seen) if seen else None
 
     async def _catch_up(self, epoch: Versioned[Epoch]) -> None:
         """Wait until the mirror shows the claim. If the store was restored to an older state, write the current runs
-        back. Raises Deposed."""
+        back. Raises LeadershipLostError."""
         try:
             async with asyncio.timeout(SHOWN):
                 while self._mirror.epoch != epoch:
@@ -353,35 +354,37 @@ class Leadership:
             raise Deposed(f"the current runs can't be written back to the store: {error}") from error
 
     async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
-        """Renew the lease while leading. Raises Deposed once the store has confirmed nothing for `STEP_DOWN`, or for
-        `FRESH` if it refuses renewals.
+        """Keep renewing the lease. Raises LeadershipLostError once the store has confirmed nothing for
+        `STEP_DOWN_AFTER_SECONDS`, or has rejected renewals for `LEASE_FRESH_SECONDS`.
 
-        That time counts from the store's answers. What must count from the requests is the permission to start runs:
-        `holds_lease`. It ends by itself, so it does no harm to wait for a store that may just have become slow."""
+        These limits count from the last confirmation. Waiting that long for a slow store is safe, because the
+        permission to start runs (`holds_lease`) counts from the request and expires by itself."""
         await self._shared.wait()
         guards = [Guard(self._keys.epoch(), epoch.revision)]
-        confirmed = time.monotonic()
+        confirmed_at = time.monotonic()
         for number in count(1):
             record = Renewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
-            begun, stretch = time.monotonic(), self._claims.stretch
+            started_at, slowdown = time.monotonic(), self._claims.stretch
             try:
-                async with asyncio.timeout(max(confirmed + STEP_DOWN * stretch - begun, 0)):
+                async with asyncio.timeout(max(confirmed_at + STEP_DOWN * slowdown - started_at, 0)):
                     await self._store.commit(guards, [record])
             except Conflict:
                 raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
-                patience = stretch * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
-                if isinstance(error, TimeoutError) or time.monotonic() - confirmed >= patience:  # timers may fire early
-                    why = str(error) or "the store does not answer"
-                    raise Deposed(f"the lease could not be renewed for {patience:.0f} s: {why}") from error
+                time_limit = slowdown * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
+                if (
+                    isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= time_limit
+                ):  # timers may fire early
+                    reason = str(error) or "the store does not answer"
+                    raise Deposed(f"the lease could not be renewed for {time_limit:.0f} s: {reason}") from error
                 await asyncio.sleep(RENEWAL / 5)
             else:
-                self._renewed, confirmed = begun, time.monotonic()
-                await asyncio.sleep(max(begun + RENEWAL - confirmed, 0))
+                self._renewed_at, confirmed_at = started_at, time.monotonic()
+                await asyncio.sleep(max(started_at + RENEWAL - confirmed_at, 0))
 
-    async def _outbid(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
+    async def _raise_epoch_above(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
-        self._highest, self._renewed = max(self._highest, seen), time.monotonic()
+        self._highest_epoch, self._renewed_at = max(self._highest_epoch, seen), time.monotonic()
         try:
             return await outbid(self._store, self._keys, stored, seen, time.time_ns)
         except Conflict:
@@ -394,7 +397,7 @@ class Leadership:
     # ---- hand over
 
     async def _hand_over(self) -> None:
-        """Let another server claim now instead of when the lease expires. Wait up to `HANDOVER` until one has."""
+        """Release the lease, so that another server can claim at once, and wait briefly until one has."""
         raft = None if self._election is None else self._election.raft
         stored = self._mirror.epoch
         if raft is None or not raft.others or stored is None or stored.value.node != self._name:

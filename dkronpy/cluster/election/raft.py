@@ -1,4 +1,4 @@
-"""Raft among the servers, to agree quickly on who should lead. It carries no data and guarantees nothing: an election
+"""Runs Raft among the servers to agree quickly on a leader. It carries no data and guarantees nothing: an election
 only permits a server to claim the lead in the store.
 
 The algorithm is pysyncobj's. This module gives it a transport of plain dictionaries, and four rules of its own:
@@ -25,19 +25,19 @@ TIMEOUT: Final = (0.2, 0.4)
 """Seconds without the leader's heartbeat after which a follower asks for votes. Drawn at random from this range."""
 HEARTBEAT: Final = 0.06
 FALLBACK: Final = 0.6
-"""Seconds without answers from a majority after which a leader steps back."""
+"""Seconds without answers from a quorum after which a leader steps back."""
 TICK: Final = 0.025
-"""Seconds between calls of `tick`."""
-FROZEN, FORGIVEN = 0.1, 1.5
-"""If `tick` was last called longer than `FROZEN` seconds ago, this server was frozen. The silence of others is then
-forgiven, unless it took longer than `FORGIVEN`: a leader that was frozen for longer has lost its lease, or nearly."""
+FROZEN = 0.1
+"""A longer gap between ticks means that this server was frozen. It then gets a grace period to hear from its peers."""
+FORGIVEN = 1.5
+"""There is no grace period after a longer freeze, because a leader has then lost its lease, or nearly."""
 FORGIVEN_EACH: Final = 2.0
-"""Seconds until a silence is forgiven again. Otherwise a server that freezes all the time would wait forever."""
+"""The least time between grace periods. Otherwise a server that freezes all the time would wait forever."""
 SILENT: Final = 0.35
 """Seconds without a message from the leader after which another elected server may replace it. They are counted by
 calls of `tick`, which are late if the processors are busy: the leader's messages are then late as well."""
 
-_FIELDS: Final[dict[str, dict[str, tuple[type, ...]]]] = {
+_MESSAGE_FIELDS: Final[dict[str, dict[str, tuple[type, ...]]]] = {
     "request_vote": {"term": (int,), "last_log_index": (int,), "last_log_term": (int,), "at_once": (bool,)},
     "response_vote": {"term": (int,)},
     "append_entries": {
@@ -50,7 +50,7 @@ _FIELDS: Final[dict[str, dict[str, tuple[type, ...]]]] = {
     "next_node_idx": {"next_node_idx": (int,), "reset": (bool,), "success": (bool,)},
     "timeout_now": {"term": (int,)},
 }
-"""The allowed messages, with their fields. The others of pysyncobj (commands, snapshots) would carry data."""
+"""The allowed messages and their fields. pysyncobj's other messages (commands, snapshots) would carry data."""
 _NO_OP: Final = b"\x01"
 
 # pysyncobj logs problems of the replicated log and its state, such as "may have diverged". Both are empty here.
@@ -75,7 +75,7 @@ class _Transport(Transport):
         return True
 
     def send(self, node: Node, message: dict[str, Any]) -> bool:
-        if message["type"] not in _FIELDS:
+        if message["type"] not in _MESSAGE_FIELDS:
             return False
         if message["type"] == "request_vote":
             message = {**message, "at_once": time.monotonic() < self.at_once_until}
@@ -112,25 +112,17 @@ class Raft:
         """Whether this server may lead."""
         self._nodes = {other: Node(other) for other in others}
         self._transport = _Transport(send)
-        self._heard = 0.0
+        self._leader_heard_at = 0.0
         self._ahead_since: float | None = None
         self._connected: set[str] = set()
-        self._listened = 0.0
+        self._listening_seconds = 0.0
         """For how many seconds this server has listened, counted by calls of `tick`."""
-        self._spoke = dict.fromkeys(others, 0.0)
-        """When, by `_listened`, each of the others last sent a message, or had no reason to send one."""
-        self._given: tuple[str, int] | None = None
+        self._last_message_at = dict.fromkeys(others, 0.0)
+        """The value of `_listening_seconds` when each peer last sent a message, or had no reason to send one."""
+        self._last_handover: tuple[str, int] | None = None
         """Which server last handed the leadership to this one, and for which term."""
-        self._ticked = self._forgave = float("-inf")
-        self._conf = self._configured()
-        self._raft = self._begin()
-
-    def _begin(self) -> SyncObj:
-        return SyncObj(Node(self.name), list(self._nodes.values()), self._conf, transport=self._transport)
-
-    @staticmethod
-    def _configured() -> SyncObjConf:
-        return SyncObjConf(
+        self._last_tick_at = self._grace_started_at = float("-inf")
+        self._conf = SyncObjConf(
             autoTick=False,
             raftMinTimeout=TIMEOUT[0],
             raftMaxTimeout=TIMEOUT[1],
@@ -142,6 +134,10 @@ class Raft:
             logCompactionMinTime=2**31,
             connectionTimeout=FALLBACK,
         )
+        self._raft = self._create_sync_obj()
+
+    def _create_sync_obj(self) -> SyncObj:
+        return SyncObj(Node(self.name), list(self._nodes.values()), self._conf, transport=self._transport)
 
     @property
     def leader(self) -> str | None:
@@ -151,7 +147,6 @@ class Raft:
 
     @property
     def elected(self) -> bool:
-        """Whether a majority has elected this server."""
         return self._raft._isLeader()
 
     @property
@@ -162,31 +157,33 @@ class Raft:
     @property
     def given_by(self) -> str | None:
         """The server that handed the leadership to this one, or None if it was won by votes."""
-        return self._given[0] if self._given is not None and self._given[1] == self.term else None
+        return (
+            self._last_handover[0] if self._last_handover is not None and self._last_handover[1] == self.term else None
+        )
 
     def hears(self, peer: str) -> bool:
-        """Return whether a peer is connected and has sent a message within `SILENT`."""
-        return peer in self._connected and self._listened - self._spoke[peer] < SILENT
+        """Return whether a peer is connected and has sent a message within `MAX_LEADER_SILENCE_SECONDS`."""
+        return peer in self._connected and self._listening_seconds - self._last_message_at[peer] < SILENT
 
     def tick(self) -> None:
-        """Act on the time that has passed. Call this every `TICK` seconds."""
-        listening = self._forgive(time.monotonic())
-        if self.elected or (self.eligible and not listening):
+        """Act on the time that has passed. Call this every `TICK_INTERVAL_SECONDS`."""
+        in_grace = self._update_freeze_grace(time.monotonic())
+        if self.elected or (self.eligible and not in_grace):
             self._raft.doTick(0)
         if self.elected and not self.eligible:
             self.hand_over()
 
-    def _forgive(self, now: float) -> bool:
+    def _update_freeze_grace(self, now: float) -> bool:
         """Return whether this server was frozen until just now, and must first listen for the others."""
-        away, self._ticked = now - self._ticked, now
-        self._listened += min(away, TICK)
-        if FROZEN < away < FORGIVEN and now - self._forgave > FORGIVEN_EACH:
-            self._forgave = now
-            self._conf.leaderFallbackTimeout = FALLBACK + away
-        listening = now - self._forgave < TIMEOUT[0]
-        if not listening:
+        gap, self._last_tick_at = now - self._last_tick_at, now
+        self._listening_seconds += min(gap, TICK)
+        if FROZEN < gap < FORGIVEN and now - self._grace_started_at > FORGIVEN_EACH:
+            self._grace_started_at = now
+            self._conf.leaderFallbackTimeout = FALLBACK + gap
+        in_grace = now - self._grace_started_at < TIMEOUT[0]
+        if not in_grace:
             self._conf.leaderFallbackTimeout = FALLBACK
-        return listening
+        return in_grace
 
     def hand_over(self, to: str | None = None) -> None:
         """Ask another server, `to` or any, to take the leadership at once. Do nothing if this server is not elected."""
@@ -207,48 +204,50 @@ class Raft:
         self._transport.disconnected(self._nodes[peer])
         if peer != self.leader:
             return
-        self._heard = 0.0
+        self._leader_heard_at = 0.0
         if self.eligible and self.name == min([self.name, *self._connected]):
-            self._ask_at_once(self._nodes[peer], {"type": "timeout_now", "term": self.term})
+            self._request_votes_now(self._nodes[peer], {"type": "timeout_now", "term": self.term})
 
     def receive(self, peer: str, message: object) -> None:
-        """Handle a peer's message. Raises BadMessage, and then changes nothing."""
+        """Handle a peer's message. Raises InvalidRaftMessageError, and then changes nothing."""
         node = self._nodes.get(peer)
         if node is None:
             return
-        checked = check(message)
-        kind = checked["type"]
+        validated = check(message)
+        kind = validated["type"]
         now = time.monotonic()
-        self._spoke[peer] = self._listened
+        self._last_message_at[peer] = self._listening_seconds
         if kind == "append_entries":
-            self._spoke = dict.fromkeys(self._spoke, self._listened)  # followers send messages only to the leader
-            if checked["term"] >= self.term:
-                self._heard, self._ahead_since = now, None
+            self._last_message_at = dict.fromkeys(
+                self._last_message_at, self._listening_seconds
+            )  # followers send messages only to the leader
+            if validated["term"] >= self.term:
+                self._leader_heard_at, self._ahead_since = now, None
             else:
-                self._fall_back(now)
+                self._reset_term(now)
         if kind == "timeout_now":
-            self._ask_at_once(node, checked)
-            self._given = peer, self.term
+            self._request_votes_now(node, validated)
+            self._last_handover = peer, self.term
             return
-        heard = self.elected or (self.leader not in (None, peer) and now - self._heard < TIMEOUT[0])
-        if kind != "request_vote" or checked["at_once"] or not heard:
-            self._transport.received(node, checked)
+        has_live_leader = self.elected or (self.leader not in (None, peer) and now - self._leader_heard_at < TIMEOUT[0])
+        if kind != "request_vote" or validated["at_once"] or not has_live_leader:
+            self._transport.received(node, validated)
 
-    def _ask_at_once(self, leader: Node, message: dict[str, Any]) -> None:
-        """The leader is leaving or gone. Ask for votes now, also from servers that have not noticed."""
+    def _request_votes_now(self, leader: Node, message: dict[str, Any]) -> None:
+        """Request votes at once because the leader is leaving or gone, also from servers that have not noticed that."""
         self._transport.at_once_until = time.monotonic() + TIMEOUT[1]
         self._transport.received(leader, message)
         self._raft.doTick(0)
 
-    def _fall_back(self, now: float) -> None:
-        """There is a leader with a lower term: this server has raised its term while it was cut off, and the others
-        ignore its requests for votes. Start again at term 0, as there is no log to keep."""
+    def _reset_term(self, now: float) -> None:
+        """Restart at term 0 if a leader with a lower term persists. This server has then raised its term while it was
+        cut off, and the others ignore its requests for votes. There is no log that a restart could lose."""
         if self._ahead_since is None:
             self._ahead_since = now
         elif now - self._ahead_since > HEARTBEAT and not self.elected:
             self._ahead_since = None
             self._raft.destroy()
-            self._raft = self._begin()
+            self._raft = self._create_sync_obj()
             for peer in self._connected:
                 self._transport.connected(self._nodes[peer])
 
@@ -258,28 +257,28 @@ class Raft:
 
 
 def check(message: object) -> dict[str, Any]:
-    """Return a received message with only the allowed fields. Raises BadMessage."""
+    """Return a received message with only the allowed fields. Raises InvalidRaftMessageError."""
     if not isinstance(message, dict):
         raise BadMessage("an election message is a map")
-    given: dict[object, object] = message
-    kind = given.get("type")
-    fields = _FIELDS.get(kind) if isinstance(kind, str) else None
+    raw: dict[object, object] = message
+    kind = raw.get("type")
+    fields = _MESSAGE_FIELDS.get(kind) if isinstance(kind, str) else None
     if fields is None or not isinstance(kind, str):
         raise BadMessage(f"unknown election message {str(kind)[:40]!r}")
-    checked: dict[str, Any] = {"type": kind}
+    validated: dict[str, Any] = {"type": kind}
     for name, types in fields.items():
-        value = given.get(name)
+        value = raw.get(name)
         if type(value) not in types or (isinstance(value, int) and not 0 <= value < 2**53):
             raise BadMessage(f"{kind}: bad {name}")
-        checked[name] = value
+        validated[name] = value
     if kind == "append_entries":
-        entries: list[object] = checked["entries"]
-        checked["entries"] = [_entry(entry) for entry in entries[:1000]]
-    return checked
+        entries: list[object] = validated["entries"]
+        validated["entries"] = [_validate_entry(entry) for entry in entries[:1000]]
+    return validated
 
 
-def _entry(entry: object) -> tuple[bytes, int, int]:
-    """Check a log entry. Only the empty one is allowed that an election appends."""
+def _validate_entry(entry: object) -> tuple[bytes, int, int]:
+    """Validate a log entry. The only allowed entry is the no-op that a newly elected leader appends."""
     match entry:
         case [bytes(command), int(index), int(term)] if command == _NO_OP and 0 <= index < 2**53 and 0 <= term < 2**53:
             return command, index, term

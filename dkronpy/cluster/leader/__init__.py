@@ -1,1 +1,1 @@
-"""The leading server: plans steps, commits them, sends orders to the nodes, and records the results."""
+"""Implements the leader, the server that decides what runs, commits that, dispatches it, and records the results."""

@@ -1,4 +1,6 @@
-"""Keeps the board in line with the store: loads it for a new leader, then passes on what users write."""
+"""Loads the scheduler state for a new leader, and then feeds it the changes that users write to the store.
+
+The mirror is the server's in-memory copy of the store. An edit of a job is adopted once the leader schedules by it."""
 
 from __future__ import annotations
 
@@ -16,44 +18,44 @@ from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import parse_execution_id
 from dkronpy.core.planner.board import Board, Snapshot
 from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Change, Mirror
 from dkronpy.storage.catalog.writers.jobs import Jobs
 
 GAP: Final = "the watch of the store was interrupted for so long that edits are missing"
-_SLICE: Final = 250
-"""Jobs that are loaded before other tasks get a turn."""
+_JOBS_PER_YIELD: Final = 250
 
 
 async def load_board(resources: Resources, epoch: int) -> Board:
-    """Load the board from the mirror. Subscribe to the mirror before anything else is awaited. Raises Deposed.
-
-    100,000 jobs take seconds. Other tasks get turns meanwhile: the other servers would replace a silent leader, and
-    then the next one, without end."""
+    """Build the scheduler state from the mirror. The caller must subscribe to the mirror before it awaits anything
+    else. Raises LeadershipLostError."""
     mirror, holder = resources.mirror, resources.holder
     edits = await unadopted_edits(mirror, resources.catalog.jobs)
-    now, gaps, later = resources.now(), mirror.gaps, list[Change]()
+    now, gaps, concurrent_changes = resources.now(), mirror.gaps, list[Change]()
     content = snapshot(mirror, edits, now)
-    if held := bool(holder.reason):
+    if fires_suspended := bool(holder.reason):
         content = _without_fires(content)
     board = Board(content, epoch=epoch, rng=resources.rng, now=now, in_steps=True)
-    unsubscribe = mirror.subscribe(later.extend)
+    unsubscribe = mirror.subscribe(concurrent_changes.extend)
     try:
+        # Loading 100,000 jobs takes seconds. If the event loop were blocked that long, the other servers would replace
+        # this leader, and then every successor for the same reason.
         for number, _ in enumerate(board.loading, 1):
-            if number % _SLICE == 0:
+            if number % _JOBS_PER_YIELD == 0:
                 await asyncio.sleep(0)
     finally:
         unsubscribe()
     if mirror.gaps != gaps:
         raise Deposed(GAP)
-    holder.attach(board, held=held)
-    for change in later:
+    holder.attach(board, held=fires_suspended)
+    for change in concurrent_changes:
         apply_change(board, change, held=bool(holder.reason))
     return board
 
 
 def apply_change(board: Board, change: Change, *, held: bool) -> bool:
-    """Pass a change in the store to the board. Return whether the leader may have something to do. With `held`,
-    nothing may start at a time."""
+    """Pass a change in the store to the scheduler state, and return whether the leader may have work to do. With
+    `fires_suspended`, schedules and planned triggers are left out."""
     inbox, name, new = board.inbox, change.name, change.new
     match change.kind:
         case "edits":
@@ -61,7 +63,7 @@ def apply_change(board: Board, change: Change, *, held: bool) -> bool:
         case "jobs" | "activity" | "runs":  # most changes
             return False
         case "states":
-            if new is None or new.adopted:  # the leader's own writes have a revision
+            if new is None or new.adopted:  # Only the leader's own writes set `adopted`.
                 return False
             inbox.states.append((name, new))
         case "triggers" if new is not None and not (held and new.planned):
@@ -100,7 +102,7 @@ async def unadopted_edits(mirror: Mirror, jobs: Jobs) -> dict[str, Sequence[Edit
     def changed(changes: Sequence[Change]) -> None:
         for change in changes:
             if change.kind == "edits" and change.name in by_job:
-                _add(by_job[change.name], change.new)
+                _append_if_newer(by_job[change.name], change.new)
 
     unsubscribe = mirror.subscribe(changed)
     try:
@@ -108,21 +110,21 @@ async def unadopted_edits(mirror: Mirror, jobs: Jobs) -> dict[str, Sequence[Edit
             if mirror.gaps != gaps:
                 gaps = mirror.gaps
                 by_job.clear()
-            missing = _missing(mirror, by_job)
+            missing = _find_jobs_to_read(mirror, by_job)
             if not missing:
                 return {name: edits for name, edits in by_job.items() if edits}
             for name in missing:
-                later: list[Edit] = []
-                by_job[name] = later
-                edits = [edit for edit in await jobs.edits(name) if edit.since >= _adopted(mirror, name)]
-                for edit in later:
-                    _add(edits, edit)
+                concurrent_changes: list[Edit] = []
+                by_job[name] = concurrent_changes
+                edits = [edit for edit in await jobs.edits(name) if edit.since >= _adopted_at(mirror, name)]
+                for edit in concurrent_changes:
+                    _append_if_newer(edits, edit)
                 by_job[name] = edits
     finally:
         unsubscribe()
 
 
-def _missing(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
+def _find_jobs_to_read(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
     """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
     missing: list[str] = []
     for name, definition in mirror.jobs.items():
@@ -140,13 +142,13 @@ def _missing(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
     return missing
 
 
-def _add(edits: list[Edit], edit: Edit) -> None:
+def _append_if_newer(edits: list[Edit], edit: Edit) -> None:
     if not edits or edit.since > edits[-1].since:
         edits.append(edit)
 
 
-def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snapshot:
-    """Return the mirror's content as a board needs it. In a store without a cursor, scheduling begins now (ns)."""
+def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs) -> Snapshot:
+    """Return the mirror's content in the scheduler's form. If no leader has run yet, scheduling begins at `now`."""
     return Snapshot(
         jobs={name: job.value for name, job in mirror.jobs.items()},
         states={name: state.value for name, state in mirror.states.items()},
@@ -164,24 +166,24 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         reports={run: report.value for run, report in mirror.host_reports.items()},
         node_limits=mirror.node_limits,
         reports_sent=frozenset(
-            record.value.executions[place].key
+            record.value.executions[index].key
             for record in mirror.run_records.values()
-            for place in record.value.reports_sent
+            for index in record.value.reports_sent
         ),
         limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
     )
 
 
-def _adopted(mirror: Mirror, name: str) -> int:
+def _adopted_at(mirror: Mirror, name: str) -> TimeNs:
     state = mirror.states.get(name)
     return 0 if state is None else state.value.adopted
 
 
-# ---- What the board gets during a hold.
+# ---- Hiding schedules while another scheduler is in charge, as on a standby cluster.
 
 
 def _without_fires(snapshot: Snapshot) -> Snapshot:
-    """Return the store's content without anything that starts at a time."""
+    """Return the snapshot with all schedules disabled, and without planned triggers."""
     return msgspec.structs.replace(
         snapshot,
         jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
@@ -195,5 +197,5 @@ def _unscheduled_edit(edit: Edit) -> Edit:
 
 
 def _unscheduled(job: Job) -> Job:
-    """A dependent job stays enabled, so that a chain that has begun here ends here."""
+    """Return the job disabled. A job with parents stays enabled, so that a chain that has begun here can finish."""
     return job if job.parents else msgspec.structs.replace(job, disabled=True)

@@ -1,7 +1,8 @@
-"""Before a new leader decides anything, compares its clock with the other servers' clocks. Then corrects what an
-earlier leader decided while its clock was ahead (see `dkronpy.core.planner.timing.clock_correction`).
+"""Undoes what an earlier leader decided while its clock was ahead. A new leader runs this before it schedules.
 
-After each commit, another leader can continue the correction, whatever its clock says. The cursor is changed last."""
+`core/planner/timing/clock_correction.py` computes the corrections, and this module writes them. After any commit,
+another leader can continue, whatever its clock says. The cursor, the time up to which scheduling is done, is rewound
+last."""
 
 from __future__ import annotations
 
@@ -13,6 +14,7 @@ from typing import TypeVar
 from dkronpy.cluster.election.claims import Deposed
 from dkronpy.cluster.leader.board_sync import unadopted_edits
 from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Edit
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.model.runs.execution import Execution, State
@@ -21,40 +23,38 @@ from dkronpy.core.planner.timing import clock_correction as correction
 from dkronpy.core.planner.timing.fires import compiled, next_fire
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, whole_seconds
+from dkronpy.core.values.units import SECOND, TimeNs, whole_seconds
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.history.contract import HistoryError, Query
 from dkronpy.storage.store.contract import Conflict, Delete, Guard, Operation, Put, StoreError, batches
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 PARALLEL = 16
-"""Jobs that are corrected at the same time."""
 PAGE = 500
-"""Executions that are read at once."""
 LONG_RECORDS = 20
-"""How many older records to check for some that cover several fires and reach into the corrected time."""
+"""How many older history records are checked, because a record that merges many fires may reach the corrected time."""
 IDLE = frozenset(state for state in State if not state.ran)
-RETRY_FIRST, RETRY_MAX = 0.1, 5.0
-"""Seconds between attempts while the store or the history is unavailable."""
+FIRST_RETRY_SECONDS = 0.1
+MAX_RETRY_SECONDS = 5.0
 
 
 class ClockCorrection:
-    """The correction for one new leader. With `clock_set`, its clock has just been set, so a recent comparison doesn't
-    count."""
+    """The correction by one new leader. `clock_set` means that its clock has just jumped, and must be compared anew."""
 
     def __init__(self, resources: Resources, epoch: Versioned[Epoch], *, clock_set: bool = False) -> None:
         self._resources = resources
-        self._epoch = Guard(resources.keys.epoch(), epoch.revision)
+        self._epoch_guard = Guard(resources.keys.epoch(), epoch.revision)
         self._clock_set = clock_set
-        self._early = 0
+        self._early_fire_count = 0
         self.fault = ""
-        """What scheduling waits for, as a message for people."""
+        """What scheduling waits for, as a message for users."""
 
     async def run(self) -> None:
-        """Return once the clock is right and the store has no decisions from the future. Raises Deposed."""
+        """Return once the clock is right and the store has no decisions from the future. Raises LeadershipLostError."""
         if self._clock_set:
             self.fault = "the clock was set: scheduling waits until it is compared with the other servers' clocks"
         fault = await self._resources.compare_clock(self._clock_set)
@@ -62,11 +62,11 @@ class ClockCorrection:
             raise Deposed(fault)
         while (now := await self._correction_time()) is not None:
             await self._correct(now)
-        # The previous leader's clock may be ahead by the tolerance.
+        # The previous leader's clock may be ahead by too little to be corrected. Wait that out.
         await asyncio.sleep(max(self._cursor().time - self._resources.now(), 0) / SECOND)
         self.fault = ""
 
-    async def _correction_time(self) -> int | None:
+    async def _correction_time(self) -> TimeNs | None:
         mirror, jobs = self._resources.mirror, self._resources.catalog.jobs
         edits = await self._retry(lambda: unadopted_edits(mirror, jobs))
         written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
@@ -77,31 +77,32 @@ class ClockCorrection:
         cursor = self._resources.mirror.cursor
         return Cursor(0) if cursor is None else cursor.value
 
-    async def _correct(self, now: int) -> None:
-        """Correct everything after `now` (ns). If an earlier leader has begun this, `now` is its time."""
+    async def _correct(self, now: TimeNs) -> None:
+        """Correct everything after `now`. If an earlier leader has begun the correction, `now` is that leader's
+        time."""
         mirror, cursor = self._resources.mirror, self._cursor()
-        by = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
-        self.fault = f"the clock was {whole_seconds(by)} ahead: correcting what was decided too early"
+        skew = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
+        self.fault = f"the clock was {whole_seconds(skew)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
         names = iter(sorted({*mirror.jobs, *mirror.states}))
-        deposed: list[Deposed] = []
+        errors: list[Deposed] = []
 
         async def work() -> None:
             for name in names:
-                if deposed:
+                if errors:
                     return
                 try:
-                    if self._affected(name, cursor, now):
+                    if self._is_affected(name, cursor, now):
                         await self._correct_job(name, cursor, now)
                 except Deposed as error:  # let the other workers finish their commits
-                    deposed.append(error)
+                    errors.append(error)
                 await asyncio.sleep(0)
 
         async with asyncio.TaskGroup() as group:
             for _ in range(PARALLEL):
                 group.create_task(work())
-        if deposed:
-            raise deposed[0]
+        if errors:
+            raise errors[0]
         await self._correct_others(max(now, self._resources.now()))
         current = mirror.cursor
         if current is not None:
@@ -111,10 +112,10 @@ class ClockCorrection:
         log.warning(
             "scheduling continues from %s; %d fires that ran too early will not run again",
             rfc3339(now),
-            self._early,
+            self._early_fire_count,
         )
 
-    def _affected(self, name: str, cursor: Cursor, now: int) -> bool:
+    def _is_affected(self, name: str, cursor: Cursor, now: TimeNs) -> bool:
         """Return whether the job may have anything to correct."""
         mirror = self._resources.mirror
         job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
@@ -128,20 +129,20 @@ class ClockCorrection:
             return False
         return fire is not None and fire <= cursor.after(name)
 
-    async def _correct_job(self, name: str, cursor: Cursor, now: int) -> None:
+    async def _correct_job(self, name: str, cursor: Cursor, now: TimeNs) -> None:
         resources, mirror = self._resources, self._resources.mirror
         job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
         adopted = job is not None and job.since <= now and state is not None and state.adopted == job.since
         edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.edits(name))
         if state is not None:
             runs = self._runs(name)
-            records = await self._retry(lambda: self._records(name, correction.rewound(now)))
+            records = await self._retry(lambda: self._read_history(name, correction.rewound(now)))
             definitions = correction.adopted_definitions(state, job, edits)
             # In a thread, because a job that ran every second for days has many fires.
             corrected = await asyncio.to_thread(
                 correction.correct_job, name, state, definitions, runs, records, cursor, now
             )
-            self._early += corrected.early
+            self._early_fire_count += corrected.early
             if corrected.state != state:
                 await self._commit([], [Put(resources.keys.state(name), encode(corrected.state))])
             changes: list[Operation] = [
@@ -157,7 +158,7 @@ class ClockCorrection:
         for old, edit in correction.corrected_edits(edits, max(now, resources.now())).items():
             await self._move_edit(name, old, edit)
 
-    async def _move_edit(self, name: str, old: int, edit: Edit) -> None:
+    async def _move_edit(self, name: str, old: TimeNs, edit: Edit) -> None:
         """Change the time from which an edit applies."""
         keys, mirror = self._resources.keys, self._resources.mirror
         while True:
@@ -181,8 +182,8 @@ class ClockCorrection:
         records = self._resources.mirror.run_records
         return [Run(executions, records[name, group].value.children) for group, executions in by_group.items()]
 
-    async def _records(self, name: str, since: int) -> list[Execution]:
-        """Return the job's records in the history since this time (ns), and older ones that reach beyond it."""
+    async def _read_history(self, name: str, since: TimeNs) -> list[Execution]:
+        """Return the job's records in the history since this time, and older ones that reach beyond it."""
         history = self._resources.history
         await history.catch_up()
         recent: list[Execution] = []
@@ -197,7 +198,7 @@ class ClockCorrection:
         older = await history.query(Query(job=name, states=IDLE, until=since - 1), limit=LONG_RECORDS)
         return recent + [execution for execution in older.executions if execution.last >= since]
 
-    async def _correct_others(self, now: int) -> None:
+    async def _correct_others(self, now: TimeNs) -> None:
         """Correct the records that belong to no job, such as the pause and the calendars."""
         for kind in self._resources.keys.kinds.values():
             if kind.correct_times is None:
@@ -207,15 +208,15 @@ class ClockCorrection:
                     await self._commit([Guard(kind.key(id), stored.revision)], [Put(kind.key(id), encode(record))])
 
     async def _commit(self, guards: Sequence[Guard], operations: Iterable[Operation]) -> bool:
-        """Write if the guards hold, and wait until the mirror shows the result. Return false if they don't, once the
-        mirror shows the conflicting record. Raises Deposed."""
+        """Commit if the guards hold, and return whether they did. Either way, wait until the mirror, the store's copy
+        in memory, is up to date. Raises LeadershipLostError."""
         resources = self._resources
 
         async def work() -> bool:
             try:
-                revision = await resources.store.commit([self._epoch, *guards], list(operations))
+                revision = await resources.store.commit([self._epoch_guard, *guards], list(operations))
             except Conflict as conflict:
-                if conflict.key == self._epoch.key:
+                if conflict.key == self._epoch_guard.key:
                     raise Deposed("another server has claimed the lead") from None
                 entry = await resources.store.get(conflict.key)
                 await resources.mirror.reached(0 if entry is None else entry.revision)
@@ -226,16 +227,10 @@ class ClockCorrection:
         return await self._retry(work)
 
     async def _retry(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Repeat the work until the store and the history are available, and return its result."""
-        delay = RETRY_FIRST
-        while True:
-            try:
-                return await work()
-            except (StoreError, HistoryError) as error:
-                if delay == RETRY_FIRST:
-                    log.warning("can't correct the early decisions yet, trying again: %s", error)
-                await asyncio.sleep(delay)
-                delay = min(delay * 2, RETRY_MAX)
+        backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        return await retry(
+            work, (StoreError, HistoryError), "can't correct the early decisions yet", backoff.next_delay
+        )
 
 
 def _value(record: Versioned[T] | None) -> T | None:

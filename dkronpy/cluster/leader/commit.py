@@ -1,5 +1,7 @@
-"""Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its outcome
-is known."""
+"""Commits the leader's steps, its batches of scheduling decisions, and retries until each outcome is known.
+
+Each commit is conditional on two records. The epoch changes when another server leads, and the cursor changes with
+every step. So a deposed leader can't write, and a retry can't write a step twice."""
 
 from __future__ import annotations
 
@@ -23,13 +25,14 @@ from dkronpy.storage.store.contract import (
     TooLarge,
     Unavailable,
 )
+from dkronpy.util.backoff import Backoff
 
-RETRY_FIRST, RETRY_MAX = 0.05, 2.0
-"""Seconds between attempts while the store can't be written."""
+FIRST_RETRY_SECONDS = 0.05
+MAX_RETRY_SECONDS = 2.0
 
 
 class Committer:
-    """Commits the steps of one leader. `observe` gets the duration (seconds) of each commit."""
+    """Commits the steps of one leader. `observe_duration` gets the seconds that each commit took."""
 
     def __init__(
         self,
@@ -37,20 +40,20 @@ class Committer:
         keys: Keys,
         epoch: Versioned[Epoch],
         cursor: Versioned[Cursor] | None,
-        observe: Callable[[float], None],
+        observe_duration: Callable[[float], None],
     ) -> None:
         self._store = store
         self._keys = keys
         self._epoch = epoch
         self._cursor_revision = 0 if cursor is None else cursor.revision
-        self._observe = observe
+        self._observe_duration = observe_duration
         self.failing: str | None = None
         """Why the store can't be written at the moment."""
 
     @property
     def max_changes(self) -> int:
-        """The most records that a step can change, besides the cursor. It falls when the store moves to etcd."""
-        return self._store.max_parts - 3
+        """The most records that a step can change. The limit drops when the store moves from SQLite to etcd."""
+        return self._store.max_parts - 3  # two guards and the cursor
 
     @property
     def revision(self) -> int:
@@ -58,11 +61,12 @@ class Committer:
         return self._cursor_revision
 
     async def commit(self, step: Step) -> None:
-        """Write the step. If the store is unavailable or full, wait until it isn't. Raises Deposed, also if the
-        store takes only smaller steps now."""
+        """Write the step, waiting while the store is unavailable or full. Raises LeadershipLostError, also if the step
+        no longer fits because `max_changes` has dropped."""
         operations = operations_of(step, self._keys)
         guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self._cursor_revision)]
-        delay, planned_for = RETRY_FIRST, self.max_changes
+        backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
+        planned_for = self.max_changes
         clock = asyncio.get_running_loop().time
         start = clock()
         while True:
@@ -78,14 +82,13 @@ class Committer:
                 raise
             except (Unavailable, StoreFull, OutcomeUnknown) as error:
                 self.failing = str(error)
-                await asyncio.sleep(delay)
-                delay = min(delay * 2, RETRY_MAX)
+                await asyncio.sleep(backoff.next_delay())
         self.failing = None
-        self._observe(clock() - start)
+        self._observe_duration(clock() - start)
 
     async def _was_written(self, step: Step) -> bool:
-        """After a conflict, return whether an earlier attempt has written this step. Raises Deposed if another server
-        leads. Return false if the store can't tell yet."""
+        """After a conflict, return whether an earlier attempt is known to have written this step. Raises
+        LeadershipLostError if another server leads."""
         assert step.cursor is not None, "every step changes the cursor's commit number"
         try:
             epoch = await self._store.get(self._keys.epoch())

@@ -1,4 +1,4 @@
-"""Follows the members: connects to each, and notes its executors."""
+"""Keeps the leader connected to every node, and stores the descriptions of the nodes' plug-in executors."""
 
 from __future__ import annotations
 
@@ -13,35 +13,35 @@ from msgspec.structs import replace
 from dkronpy.cluster.election.claims import Outdated
 from dkronpy.cluster.leader.resources import Resources
 from dkronpy.cluster.leader.sessions import NodeClocks, Session, Sessions
-from dkronpy.cluster.node.leader_session import HEARTBEAT, KIND, PATH
+from dkronpy.cluster.node.leader_session import HEARTBEAT, PATH
 from dkronpy.cluster.node.node import Node, StaleEpoch
-from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse, greet
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse
 from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.order import Attach, Stale, ToLeader, ToNode
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.options.options import Description
 from dkronpy.core.planner.placement.targeting import EXPECTED
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
 # ---- Keeps the store's descriptions of executors in line with the packages on the nodes.
 
 INTERVAL: Final = 1.0
-"""Seconds between two looks at what the nodes have."""
 LOOKS: Final = 60
-"""After this many looks, descriptions that nobody needs are deleted. By then, a new leader has met all nodes."""
+"""Unused descriptions are only deleted after this many syncs, by when a new leader has connected to all nodes."""
 
 Offers = Mapping[str, Sequence[Description]]
-"""By node: the executors of its packages."""
 
 
 class ExecutorKeeper:
-    """`offers` always has those of the nodes in session."""
+    """Copies the executor descriptions of the connected nodes to the store, so that all servers can validate jobs."""
 
-    def __init__(self, resources: Resources, offers: Offers) -> None:
-        self._offers = offers
+    def __init__(self, resources: Resources, executors_by_node: Offers) -> None:
+        self._executors_by_node = executors_by_node
         self._mirror = resources.mirror
         self._members = resources.members
         self._executors = resources.catalog.executors
@@ -52,10 +52,15 @@ class ExecutorKeeper:
             for _ in range(LOOKS):
                 await asyncio.sleep(INTERVAL)
                 await self._write(
-                    {description.name: description for description in news(self._stored, self._offers, self._members())}
+                    {
+                        description.name: description
+                        for description in news(self._stored, self._executors_by_node, self._members())
+                    }
                 )
             used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
-            await self._write(dict.fromkeys(self._stored.keys() - used - offered(self._offers, self._members())))
+            await self._write(
+                dict.fromkeys(self._stored.keys() - used - offered(self._executors_by_node, self._members()))
+            )
 
     @property
     def _stored(self) -> dict[str, Description]:
@@ -69,40 +74,43 @@ class ExecutorKeeper:
                 log.warning("the servers don't know of a change of the executor %s yet: %s", name, error)
 
 
-def news(stored: Mapping[str, Description], offers: Offers, members: Sequence[Member]) -> Iterator[Description]:
+def news(
+    stored: Mapping[str, Description], executors_by_node: Offers, members: Sequence[Member]
+) -> Iterator[Description]:
     """Yield the descriptions that the store lacks.
 
     If nodes have different versions of a package, the store keeps the description that it has. So a new option can be
     used once all nodes know it."""
     by_name: dict[str, list[Description]] = {}
-    for node in sorted(offers):
-        for description in offers[node]:
+    for node in sorted(executors_by_node):
+        for description in executors_by_node[node]:
             by_name.setdefault(description.name, []).append(description)
     for name, versions in by_name.items():
-        if name not in stored or (stored[name] not in versions and not _awaited(name, offers, members)):
+        if name not in stored or (
+            stored[name] not in versions and not _is_description_pending(name, executors_by_node, members)
+        ):
             yield versions[0]
 
 
-def _awaited(name: str, offers: Offers, members: Sequence[Member]) -> bool:
+def _is_description_pending(name: str, executors_by_node: Offers, members: Sequence[Member]) -> bool:
     """Whether a node that has the executor still has to describe it."""
-    return any(member.alive and member.name not in offers and member.can_run(name) for member in members)
+    return any(member.alive and member.name not in executors_by_node and member.can_run(name) for member in members)
 
 
-def offered(offers: Offers, members: Sequence[Member]) -> set[str]:
-    """Return the executors that some node has, also one that is away."""
-    here = {description.name for of_node in offers.values() for description in of_node}
-    return here.union(*(member.executors for member in members if member.status in EXPECTED))
+def offered(executors_by_node: Offers, members: Sequence[Member]) -> set[str]:
+    """Return the names of the executors that any node has, including nodes that are temporarily down."""
+    connected = {description.name for of_node in executors_by_node.values() for description in of_node}
+    return connected.union(*(member.executors for member in members if member.status in EXPECTED))
 
 
 # ---- Opens a session with a node, and another whenever it ends.
 
-RETRY_FIRST, RETRY_MAX = 0.1, 1.0
-"""Seconds between attempts to reach a node."""
+RETRY_FIRST = 0.1
+RETRY_MAX = 1.0
 LONGEST = 32 << 20
-"""Bytes of a node's frame. Its inventory is one message, which in version 0.1 includes results."""
+"""A node lists all of its executions in a single message, which in release 0.1 also includes their results."""
 CONNECT_TIMEOUT = 3.0
-"""The longest time (seconds) for one attempt. TCP alone retries less and less often, and would notice late that a node
-is back."""
+"""Without this limit, TCP would retry less and less often, and notice late that a node is back."""
 
 
 class RemoteSession:
@@ -156,28 +164,28 @@ class LocalSession:
             self._receive(self, message)
 
 
-class _Attempts:
-    """The attempts to reach a node. The log says once why they fail, not each time."""
+class _ConnectAttempts:
+    """Paces the attempts to reach a node, and logs each reason for a failure only once."""
 
     def __init__(self, node: str, epoch: int) -> None:
         self._fields = {"peer": node, "epoch": epoch}
         self.succeeded()
 
     def succeeded(self) -> None:
-        self._delay, self._logged = RETRY_FIRST, ""
+        self._backoff = Backoff(RETRY_FIRST, RETRY_MAX)
+        self._logged = ""
 
-    def failed(self, why: str) -> None:
-        if why != self._logged:
-            log.info("no connection to a node: %s", why, extra=self._fields)
-            self._logged = why
+    def failed(self, reason: str) -> None:
+        if reason != self._logged:
+            log.info("no connection to a node: %s", reason, extra=self._fields)
+            self._logged = reason
 
     async def wait(self) -> None:
         """Wait until the next attempt."""
-        await asyncio.sleep(self._delay)
-        self._delay = min(self._delay * 2, RETRY_MAX)
+        await asyncio.sleep(self._backoff.next_delay())
 
 
-class _Refused(Exception):
+class _ForeignStoreError(Exception):
     """A node obeys the leader of another store."""
 
 
@@ -191,22 +199,16 @@ async def keep_session(
     store: StoreId | None = None,
 ) -> None:
     """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
-    Outdated if the node has seen a higher epoch."""
-    attempts, refusal = _Attempts(member.name, sessions.epoch), ""
+    OutdatedEpochError if the node has seen a higher epoch."""
+    attempts, refusal = _ConnectAttempts(member.name, sessions.epoch), ""
+    endpoint = RpcEndpoint(PATH, ToNode, ToLeader | Stale, max_frame_bytes=LONGEST, heartbeat_seconds=HEARTBEAT)
     while True:
         try:
             address = member.tags["rpc_addr"]
-            async with (
-                asyncio.timeout(CONNECT_TIMEOUT) as connecting,
-                dialer.connect(address, PATH, longest=LONGEST, heartbeat=HEARTBEAT) as socket,
-            ):
-                channel: Channel[ToLeader | Stale] = await greet(socket, KIND, name, keys, ToLeader | Stale)
-                if channel.peer != member.name:
-                    raise ChannelError(f"{address} is {channel.peer}, not {member.name}")
-                connecting.reschedule(None)
+            async with endpoint.connect(dialer, name, keys, address, member.name, CONNECT_TIMEOUT) as channel:
                 attempts.succeeded()
-                await _converse(sessions, clocks, channel, store)
-        except _Refused as error:
+                await _run_session(sessions, clocks, channel, store)
+        except _ForeignStoreError as error:
             if str(error) != refusal:
                 log.warning("a node takes no orders from this leader: %s", error, extra={"peer": member.name})
             refusal = str(error)
@@ -216,7 +218,7 @@ async def keep_session(
         await attempts.wait()
 
 
-async def _converse(
+async def _run_session(
     sessions: Sessions, clocks: NodeClocks, channel: Channel[ToLeader | Stale], store: StoreId | None
 ) -> None:
     clocks.measured(channel.peer, channel.offset)
@@ -224,7 +226,7 @@ async def _converse(
 
     def handle(message: ToLeader | Stale) -> None:
         if isinstance(message, Stale):
-            raise _Refused(message.refusal) if message.refusal else Outdated(channel.peer, message.epoch)
+            raise _ForeignStoreError(message.refusal) if message.refusal else Outdated(channel.peer, message.epoch)
         sessions.receive(session, clocks.corrected(channel.peer, message))
 
     try:
@@ -234,9 +236,8 @@ async def _converse(
 
 
 async def keep_local_session(sessions: Sessions, node: Node) -> None:
-    """Stay in session with the node in this process until cancelled. Raises Outdated if the node has seen a higher
-    epoch."""
-    attempts = _Attempts(node.name, sessions.epoch)
+    """Stay in session with the node in this process until cancelled. Raises OutdatedEpochError like `keep_session`."""
+    attempts = _ConnectAttempts(node.name, sessions.epoch)
     while True:
         try:
             session = sessions.attach(node.name, lambda attach: LocalSession(node, attach, sessions.receive))

@@ -13,19 +13,19 @@ import msgspec
 from dkronpy.core.model.nodes.order import Ended, Inventory, Key
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.planner.results import MAX_ERROR, finished, never_started
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, HistoryRejected, Query
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
 BATCH = 200
-"""The most results and pieces of output in one write."""
 BATCH_BYTES = 2_000_000
-"""Bytes of output in one write."""
-RETRY_FIRST, RETRY_MAX = 0.05, 5.0
-"""Seconds between attempts while the history can't be written."""
+RETRY_FIRST = 0.05
+RETRY_MAX = 5.0
 PATIENCE = 120.0
-"""Seconds for which the history may be unavailable before that counts as a fault. Only results wait for it."""
+"""A shorter outage of the history is not a fault, because it only delays results, not scheduling."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,32 +34,31 @@ class Stored:
 
     executions: Sequence[Execution]
     reported: Sequence[Key]
-    """The executions whose result came from their node. A node isn't told about an execution that was given up, because
-    its own report is still to come."""
+    """The executions whose result came from their node, and can be acknowledged. An execution that the leader has
+    declared lost is not listed, because its node may still report the real result."""
     output: Sequence[tuple[Key, int]]
     """The output of executions, up to an offset in bytes."""
 
 
 class HistoryWriter:
-    """A queue in front of the history. `output_coming` is called before output is written, which may drop the output's
-    beginning, and `stored` after each write, when it is durable."""
+    """The leader's write queue for the history. `before_output` is awaited before output is written, which may truncate
+    earlier output. `on_stored` is called once a batch is durable."""
 
     def __init__(
         self,
         history: History,
         feed: OutputFeed,
-        stored: Callable[[Stored], None],
-        output_coming: Callable[[Sequence[OutputChunk]], Awaitable[None]],
+        on_stored: Callable[[Stored], None],
+        before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]],
     ) -> None:
         self._history = history
         self._feed = feed
-        self._stored = stored
-        self._output_coming = output_coming
+        self._on_stored = on_stored
+        self._before_output = before_output
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
         """Results and output, and whether the node reported the result."""
-        self._most = BATCH
-        """How much of the queue to write at once: less after a failure, in case the write was too much for the
-        history."""
+        self._batch_limit = BATCH
+        """The current batch size. It is halved after a failure, in case the batch was too large for the history."""
         self._late_reports: deque[Ended] = deque()
         self._inventories: deque[tuple[str, Inventory, int]] = deque()
         self._wake = asyncio.Event()
@@ -69,15 +68,14 @@ class HistoryWriter:
 
     @property
     def away(self) -> float:
-        """How long (seconds) the history could not be written; 0 while it can."""
+        """How long writes to the history have been failing, or 0 if they succeed."""
         return 0.0 if self._failure is None else asyncio.get_running_loop().time() - self._failing_since
 
     @property
     def fault(self) -> str | None:
-        """Why the history can't be written, if that needs attention: it is full, or has been unavailable for
-        `PATIENCE`."""
-        lasts = isinstance(self._failure, HistoryFull) or self.away >= PATIENCE
-        return str(self._failure) if lasts else None
+        """Why the history can't be written, if it is full or has been unavailable for `FAULT_AFTER_SECONDS`."""
+        needs_attention = isinstance(self._failure, HistoryFull) or self.away >= PATIENCE
+        return str(self._failure) if needs_attention else None
 
     def add_result(self, execution: Execution, report: Ended | None) -> None:
         """Write a result, and the end of the output if the report has it."""
@@ -94,14 +92,15 @@ class HistoryWriter:
         self._late_reports.append(report)
         self._wake.set()
 
-    def add_inventory(self, node: str, inventory: Inventory, now: int) -> None:
-        """Record the executions as missed that were given up with this node until `now` (ns), but never started."""
+    def add_inventory(self, node: str, inventory: Inventory, now: TimeNs) -> None:
+        """Compare a reconnected node's list of executions with those that were declared lost until `now`, and record
+        the ones that never started as missed."""
         self._inventories.append((node, inventory, now))
         self._wake.set()
 
     async def run(self) -> None:
         """Write what is added, until cancelled."""
-        delay = RETRY_FIRST
+        backoff = Backoff(RETRY_FIRST, RETRY_MAX)
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -114,7 +113,7 @@ class HistoryWriter:
                     while self._late_reports:
                         await self._write_late_report(self._late_reports[0])
                         self._late_reports.popleft()
-                    if self._inventories and not self._queue:  # it may hold losses
+                    if self._inventories and not self._queue:  # Lost executions may still be in the queue.
                         await self._correct_losses(*self._inventories[0])
                         self._inventories.popleft()
                 except HistoryError as error:
@@ -122,13 +121,13 @@ class HistoryWriter:
                         log.warning("can't write to the history, trying again: %s", error)
                         self._failing_since = asyncio.get_running_loop().time()
                     self._failure = error
-                    self._most = max(self._most // 2, 1)
-                    await asyncio.sleep(delay)
-                    delay = min(delay * 2, RETRY_MAX)
+                    self._batch_limit = max(self._batch_limit // 2, 1)
+                    await asyncio.sleep(backoff.next_delay())
                     continue
                 if self._failure is not None:
                     log.warning("the history can be written again")
-                self._failure, delay = None, RETRY_FIRST
+                self._failure = None
+                backoff.reset()
 
     async def _write_batch(self) -> None:
         executions: list[Execution] = []
@@ -144,26 +143,29 @@ class HistoryWriter:
             if chunk is not None:
                 chunks.append(chunk)
                 size += len(chunk.data)
-            if taken == self._most or size > BATCH_BYTES:
+            if taken == self._batch_limit or size > BATCH_BYTES:
                 break
-        await self._output_coming(chunks)
+        await self._before_output(chunks)
         await self._write(executions, chunks)
-        self._most = min(self._most + 1, BATCH)
+        self._batch_limit = min(self._batch_limit + 1, BATCH)
         for execution in executions:
             if execution.makes_up_for and execution.state.final:
+                # This run has made up for a missed one, whose record (attempt 0, no node) is now deleted.
                 missed = execution.job, execution.makes_up_for, 0, ""
                 await self._history.rewrite(execution.job, {missed: None})
+        # Items only leave the queue now, so that a failed write is repeated.
         for _ in range(taken):
             self._queue.popleft()
         output = [((c.job, c.group, c.attempt, c.node), c.offset + len(c.data)) for c in chunks]
-        self._stored(Stored(executions, reported, output))
+        self._on_stored(Stored(executions, reported, output))
         for key, _ in output:
             self._feed.grew(key)
         for execution in executions:
             self._feed.grew(execution.key)
 
     async def _write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Write these, but leave out what the history can never hold: later results must not wait for it."""
+        """Write executions and output. Anything that the history rejects is left out, so that it can't block the
+        queue."""
         try:
             await self._history.write(executions, chunks)
         except HistoryRejected as error:
@@ -176,7 +178,7 @@ class HistoryWriter:
             job = (*executions, *chunks)[0].job
             log.error("the history can't hold all details of a run: %s", error, extra={"job": job})
             if executions:
-                await self._history.write([_shortened(executions[0])], ())
+                await self._history.write([_without_long_fields(executions[0])], ())
 
     async def _write_late_report(self, report: Ended) -> None:
         execution = await self._history.get(*report.key)
@@ -188,10 +190,10 @@ class HistoryWriter:
             await self._write([], [tail])
         # Without a record, the job has been deleted, and its output isn't needed.
         output = report.size if execution is None or tail is not None else 0
-        self._stored(Stored((), [report.key], [(report.key, output)]))
+        self._on_stored(Stored((), [report.key], [(report.key, output)]))
         self._feed.grew(report.key)
 
-    async def _correct_losses(self, node: str, inventory: Inventory, at: int) -> None:
+    async def _correct_losses(self, node: str, inventory: Inventory, at: TimeNs) -> None:
         await self._history.catch_up()
         query, cursor = Query(node=node, states=frozenset({State.LOST})), None
         while True:
@@ -208,7 +210,6 @@ def _tail(report: Ended | None) -> OutputChunk | None:
     return OutputChunk(*report.key, report.tail_start, report.tail)
 
 
-def _shortened(execution: Execution) -> Execution:
-    """Return the execution without the texts that can be long."""
+def _without_long_fields(execution: Execution) -> Execution:
     error = "; ".join(filter(None, (execution.error[:MAX_ERROR], "the history has no room for its variables and data")))
     return msgspec.structs.replace(execution, error=error, env={}, origin=None, return_data="", replaced=())

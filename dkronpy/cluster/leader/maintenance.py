@@ -1,4 +1,4 @@
-"""The leader's upkeep of the history: pruning, copying the audit log, indexing and deleting."""
+"""Runs the leader's maintenance of the history: pruning, archiving the audit log, indexing output, and deletions."""
 
 from __future__ import annotations
 
@@ -13,52 +13,57 @@ from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.clocks import Jumps, apart
 from dkronpy.cluster.leader.figures import FigureKeeper
 from dkronpy.cluster.leader.resources import Resources
+from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.retention import NO_LIMIT, limits
 from dkronpy.core.planner.step import Inbox
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR, DurationNs, TimeNs
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.history.contract import AuditLog, History, HistoryError, OutputLimit, Retention
 from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, Store, StoreError
 from dkronpy.util.logs import FirstFailure
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 # ---- Deletes history that retention no longer keeps.
 
-PRUNING, PRUNING_BATCH = 10.0, 0.02
-"""Seconds between searches for expired history, and between batches while there is more to delete."""
-TRUSTED = 3600 * SECOND
-"""After this time (ns) without a jump, a clock is trusted for every age limit. A wrong clock could delete history for
-good."""
+PRUNING = 10.0
+PRUNING_BATCH = 0.02
+TRUSTED = HOUR
+"""After this long without a jump, the clock is trusted for every age limit. A wrong clock could delete history
+forever."""
 
 
 async def prune(
-    history: History, settings: Settings, jobs: Mapping[str, Versioned[Job]], leading: Callable[[], bool]
+    history: History, settings: Settings, jobs: Mapping[str, Versioned[Job]], is_leader: Callable[[], bool]
 ) -> None:
     """Delete expired history while this server leads, until cancelled."""
     retention = retention_of(settings)
-    default, own = retention, dict[str, Retention]()
-    more, failures = False, FirstFailure(log)
-    jumps, since = Jumps(apart(time.time_ns())), time.monotonic_ns()
+    default, overrides = retention, dict[str, Retention]()
+    has_more, failures = False, FirstFailure(log)
+    jump_detector, stable_since = Jumps(apart(time.time_ns())), time.monotonic_ns()
     while True:
-        now, leads = time.time_ns(), leading()
-        if jumps.check(apart(now)) or not leads:
-            more, since = False, time.monotonic_ns()
+        now, leads = time.time_ns(), is_leader()
+        if jump_detector.check(apart(now)) or not leads:
+            has_more, stable_since = False, time.monotonic_ns()
         try:
             if leads:
-                if not more:
-                    steady = time.monotonic_ns() - since
-                    default = trusted_limits(retention, steady)
-                    own = {name: trusted_limits(policy, steady) for name, policy in _own(jobs, retention).items()}
-                more = await history.prune(default, own=own, now=now)
+                if not has_more:
+                    stable_for = time.monotonic_ns() - stable_since
+                    default = trusted_limits(retention, stable_for)
+                    overrides = {
+                        name: trusted_limits(policy, stable_for)
+                        for name, policy in _job_policies(jobs, retention).items()
+                    }
+                has_more = await history.prune(default, own=overrides, now=now)
             failures.succeeded()
         except HistoryError as error:
-            more = False
+            has_more = False
             failures.failed("can't delete old history, trying again: %s", error)
-        await asyncio.sleep(PRUNING_BATCH if more else PRUNING)
+        await asyncio.sleep(PRUNING_BATCH if has_more else PRUNING)
 
 
 def retention_of(settings: Settings) -> Retention:
@@ -78,107 +83,108 @@ def output_limit(settings: Settings, jobs: Mapping[str, Versioned[Job]]) -> Outp
 
     def limit(name: str) -> int:
         job = jobs.get(name)
-        own = {} if job is None else limits(job.value.retention)
-        return own.get("output", settings.retention_output)
+        overrides = {} if job is None else limits(job.value.retention)
+        return overrides.get("output", settings.retention_output)
 
     return limit
 
 
-def trusted_limits(policy: Retention, steady: int) -> Retention:
-    """Return the policy without the age limits that are longer than the clock has been `steady` (ns)."""
+def trusted_limits(policy: Retention, stable_for: DurationNs) -> Retention:
+    """Return the policy without the age limits that are longer than the time since the clock last jumped."""
 
-    def trusted(age: int | None) -> int | None:
-        return age if age is None or steady >= min(age, TRUSTED) else NO_LIMIT
+    def trusted(age: DurationNs | None) -> DurationNs | None:
+        return age if age is None or stable_for >= min(age, TRUSTED) else NO_LIMIT
 
     return replace(policy, age=trusted(policy.age), failed_age=trusted(policy.failed_age))
 
 
-def _own(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Retention]:
+def _job_policies(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Retention]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
     policies: dict[str, Retention] = {}
     for name, job in jobs.items():
-        if own := limits(job.value.retention):
-            policies[name] = replace(default, **own)
+        if overrides := limits(job.value.retention):
+            policies[name] = replace(default, **overrides)
     return policies
 
 
 # ---- Copies the audit log from the store to the history, and deletes what is no longer kept in either.
 
 EVERY: Final = 10.0
-"""Seconds between two rounds."""
 KEPT: Final = 1000
-"""How many entries stay in the store after they are in the history. Servers of older releases show only these."""
+"""How many audit events stay in the store after they were archived. Servers of older releases show only these."""
 KEPT_ALONE: Final = 10_000
-"""How many entries the store keeps if they have no other place."""
-_AT_ONCE: Final = 500
+"""How many audit events the store keeps if the history has no audit log."""
+_EVENTS_PER_WRITE: Final = 500
 
 
 class AuditKeeper:
-    """`audit_log` is the history's; None if the entries stay in the store. `retention` (ns) limits their age."""
+    """Moves audit events to the history's `audit_log`, if it has one, and deletes events older than `retention`."""
 
-    def __init__(self, store: Store, mirror: Mirror, audit_log: AuditLog | None, retention: int | None) -> None:
+    def __init__(self, store: Store, mirror: Mirror, audit_log: AuditLog | None, retention: DurationNs | None) -> None:
         self._store = store
         self._mirror = mirror
         self._audit_log = audit_log
         self._retention = retention
         self._copied: dict[str, int] = {}
-        """The revision of each entry of the store that is in the history."""
+        """The store revision of each event that has been copied to the history."""
 
-    async def run(self, leading: Callable[[], bool]) -> None:
+    async def run(self, is_leader: Callable[[], bool]) -> None:
         """Work while this server leads, until cancelled."""
-        failures = FirstFailure(log)
-        jumps, since = Jumps(apart(time.time_ns())), time.monotonic_ns()
-        while True:
-            await asyncio.sleep(EVERY)
-            now = time.time_ns()
-            if jumps.check(apart(now)):
-                since = time.monotonic_ns()
-            if not leading():
-                self._copied.clear()
-                continue
-            trusted = time.monotonic_ns() - since >= min(self._retention or 0, TRUSTED)
-            try:
-                await self.step(now if trusted else 0)
-                failures.succeeded()
-            except (StoreError, HistoryError) as error:
-                failures.failed("can't move acts to the history, trying again: %s", error)
+        jump_detector, stable_since = Jumps(apart(time.time_ns())), time.monotonic_ns()
 
-    async def step(self, now: int) -> None:
-        """Do one round. `now` (ns) is 0 if the clock can't be trusted to tell the age of entries. Raises StoreError and
-        HistoryError."""
-        expired = "" if self._retention is None else f"{max(now - self._retention, 0):020d}"
-        entries = self._mirror.activity
+        async def archive() -> None:
+            nonlocal stable_since
+            now = time.time_ns()
+            if jump_detector.check(apart(now)):
+                stable_since = time.monotonic_ns()
+            if is_leader():
+                trusted = time.monotonic_ns() - stable_since >= min(self._retention or 0, TRUSTED)
+                await self.step(now if trusted else 0)
+            else:
+                self._copied.clear()
+
+        warning = "can't move acts to the history, trying again"
+        await run_periodically(archive, EVERY, wait_first=True, retry_on=(StoreError, HistoryError), warning=warning)
+
+    async def step(self, now: TimeNs) -> None:
+        """Copy and delete events once. `now` is 0 if the clock can't be trusted. Raises StoreError and HistoryError."""
+        # Ids begin with the zero-padded time, so they sort by age.
+        cutoff_id = "" if self._retention is None else f"{max(now - self._retention, 0):020d}"
+        events = self._mirror.activity
         if self._audit_log is None:
-            ids = sorted(entries)
+            ids = sorted(events)
             old = ids[:-KEPT_ALONE]
-            await self._forget(old + [id for id in ids[len(old) :] if id < expired])
+            await self._delete_from_store(old + [id for id in ids[len(old) :] if id < cutoff_id])
             return
         await self._copy(self._audit_log)
-        await self._forget([id for id in sorted(entries)[:-KEPT] if self._copied.get(id) == entries[id].revision])
-        if expired:
-            await self._audit_log.prune(expired)
+        await self._delete_from_store(
+            [id for id in sorted(events)[:-KEPT] if self._copied.get(id) == events[id].revision]
+        )
+        if cutoff_id:
+            await self._audit_log.prune(cutoff_id)
 
     async def _copy(self, audit_log: AuditLog) -> None:
-        entries = dict(self._mirror.activity)
-        self._copied = {id: revision for id, revision in self._copied.items() if id in entries}
-        new = [id for id, entry in entries.items() if self._copied.get(id) != entry.revision]
-        for start in range(0, len(new), _AT_ONCE):
-            part = new[start : start + _AT_ONCE]
-            await audit_log.write({id: entries[id].value for id in part})
-            self._copied |= {id: entries[id].revision for id in part}
+        events = dict(self._mirror.activity)
+        self._copied = {id: revision for id, revision in self._copied.items() if id in events}
+        new = [id for id, entry in events.items() if self._copied.get(id) != entry.revision]
+        for start in range(0, len(new), _EVENTS_PER_WRITE):
+            batch = new[start : start + _EVENTS_PER_WRITE]
+            await audit_log.write({id: events[id].value for id in batch})
+            self._copied |= {id: events[id].revision for id in batch}
 
-    async def _forget(self, ids: Sequence[str]) -> None:
-        """Delete entries from the store, unless they have changed meanwhile."""
+    async def _delete_from_store(self, ids: Sequence[str]) -> None:
+        """Delete events from the store, unless they have changed meanwhile."""
         key = self._mirror.keys.audit_entry
+        # Each event takes two parts of a commit: a guard and a deletion.
         for start in range(0, len(ids), MAX_PARTS // 2):
-            part = [
+            batch = [
                 (id, entry) for id in ids[start : start + MAX_PARTS // 2] if (entry := self._mirror.activity.get(id))
             ]
-            if not part:
+            if not batch:
                 continue
             try:
                 await self._store.commit(
-                    [Guard(key(id), entry.revision) for id, entry in part], [Delete(key(id)) for id, _ in part]
+                    [Guard(key(id), entry.revision) for id, entry in batch], [Delete(key(id)) for id, _ in batch]
                 )
             except Conflict:
                 return  # the next round deletes the others
@@ -189,36 +195,35 @@ class AuditKeeper:
 INDEXING = 60.0
 """Seconds between rounds. Outputs that change during a round are indexed once in the next."""
 SHARE = 0.1
-"""The most of its time that a round spends on the history, so that recording goes on."""
+"""Indexing pauses between batches, so that it doesn't keep results from being written."""
 
 
-async def index_outputs(history: History, leading: Callable[[], bool]) -> None:
-    """Index outputs while this server leads, or always if the index is its own, until cancelled."""
+async def index_outputs(history: History, is_leader: Callable[[], bool]) -> None:
+    """Index outputs until cancelled. A shared index is only updated by the leader, a local one by every server."""
     failures = FirstFailure(log)
     while True:
-        began, more = time.monotonic(), False
-        if history.own_index or leading():
+        started_at, has_more = time.monotonic(), False
+        if history.own_index or is_leader():
             try:
-                more = await history.index()
+                has_more = await history.index()
                 failures.succeeded()
             except HistoryError as error:
                 failures.failed("can't index outputs in the history, trying again: %s", error)
-        await asyncio.sleep((time.monotonic() - began) * (1 / SHARE - 1) if more else INDEXING)
+        await asyncio.sleep((time.monotonic() - started_at) * (1 / SHARE - 1) if has_more else INDEXING)
 
 
 # ---- Deletes histories, deleted jobs' records and ephemeral jobs, one after the other, while the leader continues.
 
 RETRY = 2.0
-"""Seconds between attempts."""
 
 
 class Deletion:
-    """A queue of deletions. `wake` is called when the inbox has something new."""
+    """Deletes in the background, reports finished deletions to the scheduler's inbox, and then calls `wake`."""
 
-    def __init__(self, resources: Resources, inbox: Inbox, figures: FigureKeeper, wake: Callable[[], None]) -> None:
+    def __init__(self, resources: Resources, inbox: Inbox, statistics: FigureKeeper, wake: Callable[[], None]) -> None:
         self._resources = resources
         self._inbox = inbox
-        self._figures = figures
+        self._statistics = statistics
         self._wake = wake
         self._queue: asyncio.Queue[Callable[[], Awaitable[None]]] = asyncio.Queue()
 
@@ -239,8 +244,8 @@ class Deletion:
 
         self._queue.put_nowait(work)
 
-    def purge_job(self, name: str, until: int) -> None:
-        """Delete what a deleted job leaves behind, up to a time (ns): its history, edits, links and ping URL."""
+    def purge_job(self, name: str, until: TimeNs) -> None:
+        """Delete what a deleted job leaves behind, up to a time: its history, edits, links and ping URL."""
 
         async def work() -> None:
             await self._delete_history(name, until)
@@ -265,16 +270,13 @@ class Deletion:
 
         self._queue.put_nowait(work)
 
-    async def _delete_history(self, name: str, until: int) -> None:
-        async def work() -> None:
-            await self._resources.history.delete(name, until=until)
-
-        async with self._figures.writing:
-            await _retry(work, HistoryError, name)
+    async def _delete_history(self, name: str, until: TimeNs) -> None:
+        async with self._statistics.writing:
+            await _retry(lambda: self._resources.history.delete(name, until=until), HistoryError, name)
 
 
-async def delete_records(store: Store, keys: Keys, name: str, until: int) -> None:
-    """Delete the job's edits, links and ping URL up to `until` (ns), and repeat that until the store accepts it."""
+async def delete_records(store: Store, keys: Keys, name: str, until: TimeNs) -> None:
+    """Delete the job's edits, links and ping URL up to `until`, and repeat that until the store accepts it."""
     last = keys.edit(name, until)
 
     async def work() -> None:
@@ -297,11 +299,5 @@ async def delete_records(store: Store, keys: Keys, name: str, until: int) -> Non
     await _retry(work, StoreError, name)
 
 
-async def _retry(work: Callable[[], Awaitable[None]], expected: type[Exception], name: str) -> None:
-    failures = FirstFailure(log)
-    while True:
-        try:
-            return await work()
-        except expected as error:
-            failures.failed("can't delete a job's records yet, trying again: %s", error, job=name)
-            await asyncio.sleep(RETRY)
+async def _retry(work: Callable[[], Awaitable[object]], expected: type[Exception], name: str) -> None:
+    await retry(work, expected, "can't delete a job's records yet", lambda: RETRY, job=name)

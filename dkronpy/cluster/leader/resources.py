@@ -1,4 +1,6 @@
-"""What a leader works with: the parts of the server that outlast a term, and what features add to each term."""
+"""Declares the leader's dependencies, and the hooks with which features extend the leader.
+
+A term is one server's time as the leader. A fire is a time at which a job is due."""
 
 from __future__ import annotations
 
@@ -16,6 +18,7 @@ from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.step import Step
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
@@ -27,7 +30,8 @@ from dkronpy.storage.store.contract import (
 
 @dataclass(frozen=True)
 class Term:
-    """What a task gets from its leader. When it is made, the board has all changes that the mirror shows."""
+    """The leader's state for a `TermTask`. At its creation, the scheduler state is up to date with the store's
+    mirror."""
 
     resources: Resources
     epoch: Epoch
@@ -38,53 +42,54 @@ class Term:
 
 
 class TermTask:
-    """A feature's work beside the leader. It ends with the leader's board."""
+    """A feature's background task on the leader. It is recreated whenever the scheduler state is reloaded."""
 
     async def run(self) -> None:
         """Work until cancelled. An error ends the term."""
         raise NotImplementedError
 
     def changed(self, changes: Sequence[Change]) -> None:
-        """Records have changed in the store."""
+        """Handle records that have changed in the store."""
 
     def committed(self, step: Step) -> None:
-        """A step was committed."""
+        """Handle a step, a batch of scheduling decisions, after its commit."""
 
     def started(self, message: Started) -> None:
-        """A node has started an execution."""
+        """Handle a node's report that it has started an execution."""
 
     async def output_coming(self, chunks: Sequence[OutputChunk]) -> None:
-        """Output is about to be written to the history, which may then drop its beginning."""
+        """Handle output before it is written to the history, which may then truncate its beginning."""
 
     def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
-        """The history holds these results. Return those that may leave the store now. The task puts the others into
-        `Inbox.stored` when it is done with them, and later tasks don't get them."""
+        """Handle results that the history now holds, and return the executions that may leave the store. The task must
+        later add the remaining ones to `Inbox.stored`; subsequent tasks don't see them."""
         return executions
 
 
 class Holder:
-    """Decides whether the leader holds its fires, because another scheduler is in charge. This one never does."""
+    """Decides whether the leader suspends its fires because another scheduler is in charge, as on a standby cluster.
+    This base class never suspends them."""
 
     @property
     def reason(self) -> str:
-        """Why fires are held now, in words for the log; "" if they are not."""
+        """Why fires are suspended, as text for the log, or an empty string if they are not."""
         return ""
 
     async def check(self) -> None:
-        """Find out who is in charge, before a leader that is new or has stood still decides. Raises Deposed."""
+        """Find out which scheduler is in charge, before a new or stalled leader decides. Raises LeadershipLostError."""
 
     async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
-        """Begin or end a hold if that is due, before a board is loaded. Raises Deposed."""
+        """Suspend or resume fires if that is due, before the scheduler state is loaded. Raises LeadershipLostError."""
 
     def attach(self, board: Board, *, held: bool) -> None:
-        """Set the `hold` of a new board. With `held`, it was loaded without fires."""
+        """Record the suspension in a newly loaded scheduler state, which has no schedules if `fires_suspended`."""
 
     def changed(self, board: Board, changes: Sequence[Change]) -> bool:
-        """Records have changed in the store. Return whether to wake the leader."""
+        """Handle records that have changed in the store, and return whether to wake the leader."""
         return False
 
     def must_switch(self, board: Board) -> bool:
-        """Whether the leader must give up this board now, so that a hold can begin or end."""
+        """Return whether the leader must reload its state now, so that fires can be suspended or resumed."""
         return False
 
 
@@ -96,6 +101,8 @@ async def no_other_clocks(fresh: bool) -> str | None:
 
 @dataclass(frozen=True)
 class Resources:
+    """The parts of the server that the leader uses. They outlast a term."""
+
     store: Store
     keys: Keys
     mirror: Mirror
@@ -105,11 +112,10 @@ class Resources:
     failure_log: FailureLog
     settings: Callable[[], Settings]
     members: Callable[[], Sequence[Member]]
-    now: Callable[[], int]
-    """Returns the time in ns since 1970."""
+    now: Callable[[], TimeNs]
     rng: random.Random
-    lost_after: int
-    """How long (ns) a node may be out of contact before its executions count as lost."""
+    lost_after: DurationNs
+    """How long a node may be out of contact before its executions count as lost."""
     holds_lease: Callable[[], bool]
     """Returns whether this server renewed its lease so recently that nodes may start executions for it."""
     compare_clock: Callable[[bool], Awaitable[str | None]] = no_other_clocks
@@ -118,5 +124,5 @@ class Resources:
     suspected: Callable[[], Collection[str]] = frozenset
     """Returns the members that gossip suspects to have failed."""
     tasks: Sequence[Callable[[Term], TermTask]] = ()
-    """Each makes a task for a new board, before its first plan. One of them may set the board's observer."""
+    """The factories of the features' tasks. They run before the first plan, and one may set the planner's observer."""
     holder: Holder = field(default_factory=Holder)

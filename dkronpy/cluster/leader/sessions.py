@@ -1,4 +1,7 @@
-"""The leader's sessions with the nodes, and what it knows of their clocks."""
+"""Manages the leader's sessions with the nodes: sends dispatches, receives results, and corrects for skewed clocks.
+
+A node begins each session with an inventory, which lists its executions and capabilities, and names its spool, the
+directory that holds its results. It only starts runs during a start lease, a short permission from the leader."""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ from dkronpy.core.options import hidden_options
 from dkronpy.core.options.later_options import in_words, later_option
 from dkronpy.core.options.options import Description
 from dkronpy.core.planner.step import Dispatch, Inbox
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.catalog.writers.secrets import Unusable
 from dkronpy.util.tasks import needed
 
@@ -51,22 +54,19 @@ log = logging.getLogger(__name__)
 # report.
 
 WRONG = 2 * SECOND
-"""By how much (ns) a node's clock may be off."""
 INTERVAL = 30.0
-"""Seconds between two comparisons with a node."""
 INTERVAL_IF_WRONG = 2.0
-"""Seconds between two comparisons while the node's clock seems wrong. Once somebody has set that clock, the warning is
-false, and correcting the node's times makes them wrong."""
+"""A skewed clock is checked more often, because once it has been fixed, correcting the node's times makes them
+wrong."""
 PAUSE = 0.03
-"""The fewest seconds between the comparisons of a round."""
 
 
 class NodeClocks:
-    """`offsets` has the seconds by which each node's clock is ahead of this server's."""
+    """Measures the nodes' clocks. `offsets` has the seconds by which each is ahead of this server's clock."""
 
     def __init__(self) -> None:
         self.offsets: dict[str, float] = {}
-        self._wrong: dict[str, int] = {}
+        self._skews: dict[str, int] = {}
 
     async def run(self, dialer: Dialer, name: str, keys: Keys, members: Callable[[], Sequence[Member]]) -> None:
         """Compare the clocks of all nodes except `name`, which is this one, until cancelled."""
@@ -75,15 +75,15 @@ class NodeClocks:
             alive = [member for member in members() if member.alive and member.name != name]
             for gone in self.offsets.keys() - {member.name for member in alive}:
                 del self.offsets[gone]
-                self._wrong.pop(gone, None)
+                self._skews.pop(gone, None)
             return alive
 
         def wrong() -> list[Member]:
             return [member for member in others() if abs(self.offsets.get(member.name, 0)) * SECOND > WRONG]
 
-        async def compare(chosen: Callable[[], Sequence[Member]], interval: float) -> None:
+        async def compare(select_nodes: Callable[[], Sequence[Member]], interval: float) -> None:
             while True:
-                nodes = chosen()
+                nodes = select_nodes()
                 for member in nodes:
                     if (offset := await measure(dialer, name, keys, member)) is not None:
                         self.measured(member.name, offset)
@@ -99,10 +99,10 @@ class NodeClocks:
         """Record the result of a comparison. Log once when a clock is wrong, and once when it is right again."""
         self.offsets[node] = offset.ahead / SECOND
         if abs(offset.ahead) - offset.error <= WRONG:
-            if self._wrong.pop(node, None) is not None:
+            if self._skews.pop(node, None) is not None:
                 log.info("a node's clock is right again", extra={"peer": node})
             return
-        if node not in self._wrong:
+        if node not in self._skews:
             where = "ahead of" if offset.ahead > 0 else "behind"
             log.warning(
                 "a node's clock is %.0f s %s this server's: set it and synchronize it with NTP; until then the times "
@@ -111,37 +111,37 @@ class NodeClocks:
                 where,
                 extra={"peer": node},
             )
-        self._wrong[node] = offset.ahead
+        self._skews[node] = offset.ahead
 
     def corrected(self, node: str, message: ToLeader) -> ToLeader:
-        """Return a node's message with its times by this server's clock."""
-        ahead = self._wrong.get(node)
+        """Return a node's message with its times converted to this server's clock."""
+        ahead = self._skews.get(node)
         if ahead is None:
             return message
         match message:
             case Ended():
-                return _ended(message, ahead)
+                return _shift_result(message, ahead)
             case Started():
                 return msgspec.structs.replace(message, at=message.at - ahead)
             case Inventory():
                 return msgspec.structs.replace(
-                    message, executions=tuple(_status(status, ahead) for status in message.executions)
+                    message, executions=tuple(_shift_status(status, ahead) for status in message.executions)
                 )
             case _:
                 return message
 
 
-def _ended(report: Ended, ahead: int) -> Ended:
+def _shift_result(report: Ended, ahead: DurationNs) -> Ended:
     started = None if report.started is None else report.started - ahead
     return msgspec.structs.replace(report, started=started, finished=report.finished - ahead)
 
 
-def _status(run: ExecutionStatus, ahead: int) -> ExecutionStatus:
+def _shift_status(run: ExecutionStatus, ahead: DurationNs) -> ExecutionStatus:
     started = None if run.started is None else run.started - ahead
-    return msgspec.structs.replace(run, started=started, ended=run.ended and _ended(run.ended, ahead))
+    return msgspec.structs.replace(run, started=started, ended=run.ended and _shift_result(run.ended, ahead))
 
 
-# ---- Sends the nodes their orders, and puts what they report into the board's inbox.
+# ---- Sends dispatches to the nodes, and puts their reports into the scheduler's inbox.
 
 
 class Session(Protocol):
@@ -164,9 +164,9 @@ S = TypeVar("S", bound=Session)
 
 
 class Sessions:
-    """At most one session for each node. `wake` is called when the inbox has something new, and `started` when a node
-    has started an execution. `holds_lease` returns whether nodes may start executions. `secret` returns the value of a
-    job's secret, or raises Unusable."""
+    """Holds at most one session for each node. `wake` is called when the inbox has something new, and `started` when a
+    node has started an execution. `holds_lease` returns whether nodes may start executions. `secret` decrypts a
+    secret."""
 
     def __init__(
         self,
@@ -174,7 +174,7 @@ class Sessions:
         inbox: Inbox,
         history: HistoryWriter,
         *,
-        now: Callable[[], int],
+        now: Callable[[], TimeNs],
         holds_lease: Callable[[], bool],
         wake: Callable[[], None],
         started: Callable[[Started], None],
@@ -182,11 +182,11 @@ class Sessions:
     ) -> None:
         self.epoch = epoch.epoch
         self.spools: dict[str, str] = {}
-        """The spool of each node that has sent its inventory. Only these nodes can get orders."""
+        """The spool of each node that has sent its inventory. Only these nodes can get dispatches."""
         self.offers: dict[str, Sequence[Description]] = {}
         """The executors that packages on each of these nodes have."""
         self.unconfirmed: dict[Key, float] = {}
-        """Orders that the node has not confirmed, oldest first, with the time (on the loop's clock) they were sent."""
+        """The event loop time at which each unconfirmed dispatch was sent, oldest first."""
         self.questions = OpenQuestions()
         self._leader = epoch.node
         self._inbox = inbox
@@ -194,30 +194,28 @@ class Sessions:
         self._now = now
         self._holds_lease = holds_lease
         self._wake = wake
-        self._started = started
+        self._on_started = started
         self._secret = secret
-        self._take_secrets: set[str] = set()
-        """The nodes that can give secrets to executions."""
-        self._know_later_options: set[str] = set()
-        self._warned = False
-        self._ungranted: dict[str, int] = {}
-        """The newest request for a start lease of each node that has yet to get it."""
+        self._capabilities: dict[str, Inventory] = {}
+        """The latest inventory of each node, without its executions."""
+        self._warned_of_plaintext = False
+        self._lease_requests: dict[str, int] = {}
+        """The time of each node's newest request for a start lease, until the lease is granted."""
         self._open: dict[str, Session] = {}
-        self._missing: dict[str, float] = {}
-        """Nodes that `missing_for` found without a session, with the time (on the loop's clock) of the first such
-        call."""
+        self._disconnected_since: dict[str, float] = {}
+        """The event loop time at which `seconds_disconnected` first found each node without a session."""
 
     def attach(self, node: str, connect: Callable[[Attach], S]) -> S:
         """Begin a session with a node. `connect` opens it, and its exceptions pass through."""
         session = connect(Attach(f"{self.epoch}-{node}-{self._now()}", self.epoch, self._leader))
         self._forget(node)
         self._open[node] = session
-        self._missing.pop(node, None)
+        self._disconnected_since.pop(node, None)
         self._wake()
         return session
 
     def detach(self, session: Session) -> None:
-        """End a session. Orders that the node has not confirmed wait for its next inventory."""
+        """End a session. Dispatches that the node has not confirmed wait for its next inventory."""
         if self._open.get(session.node) is session:
             del self._open[session.node]
             self._forget(session.node)
@@ -226,7 +224,7 @@ class Sessions:
     def _forget(self, node: str) -> None:
         self.spools.pop(node, None)
         self.offers.pop(node, None)
-        self._ungranted.pop(node, None)
+        self._lease_requests.pop(node, None)
         self.questions.end(node)
         for key in [key for key in self.unconfirmed if key[3] == node]:
             del self.unconfirmed[key]
@@ -245,7 +243,7 @@ class Sessions:
         if node in self._open:
             return 0.0
         now = asyncio.get_running_loop().time()
-        return now - self._missing.setdefault(node, now)
+        return now - self._disconnected_since.setdefault(node, now)
 
     # ---- from nodes
 
@@ -260,24 +258,22 @@ class Sessions:
             case Started(key):
                 self.unconfirmed.pop(key, None)
                 self._inbox.started[key] = message
-                self._started(message)
+                self._on_started(message)
             case OutputPart(key, offset, data):
                 self._history.add_output(key, offset, data)
                 return
             case Inventory(spool):
                 self.spools[session.node] = spool
                 self.offers[session.node] = message.executors
-                (self._take_secrets.add if message.takes_secrets else self._take_secrets.discard)(session.node)
-                later = self._know_later_options
-                (later.add if message.knows_later_options else later.discard)(session.node)
+                self._capabilities[session.node] = msgspec.structs.replace(message, executions=())
                 self._inbox.inventories.append((session.node, message))
                 self.questions.begin(session.node, message, session.send)
             case AnswerPart() | NoAnswer():
                 self.questions.receive(session.node, message)
                 return
             case LeaseRequest(at):
-                self._ungranted[session.node] = at
-                self._grant(session)
+                self._lease_requests[session.node] = at
+                self._grant_lease(session)
                 return
             case Rejected(key):
                 self.unconfirmed.pop(key, None)
@@ -287,52 +283,58 @@ class Sessions:
 
     # ---- to nodes
 
-    def _grant(self, session: Session) -> None:
+    def _grant_lease(self, session: Session) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""
-        if session.node in self._ungranted and self._holds_lease():
-            session.send(LeaseGrant(self._ungranted.pop(session.node)))
+        if session.node in self._lease_requests and self._holds_lease():
+            session.send(LeaseGrant(self._lease_requests.pop(session.node)))
 
     def send_orders(self, dispatches: Sequence[Dispatch], planned_for: Mapping[str, Session]) -> None:
-        """Send each order to its node, if the node is still in the session that the order was planned for.
+        """Send each dispatch to its node, if the node is still in the session that the dispatch was planned for.
 
-        Otherwise, or if the node's spool was not known yet, the next inventory shows that the node lacks the order, and
-        it is sent then. So a node never gets an order twice."""
+        Otherwise, or if the node's spool was not known yet, the next inventory shows that the node lacks the dispatch,
+        and it is sent then. So a node never gets a dispatch twice."""
         now = asyncio.get_running_loop().time()
-        for dispatch in dispatches:
-            order = dispatch.order
-            session = self._open.get(order.node)
-            if not dispatch.spool or session is None or session is not planned_for.get(order.node):
+        for planned in dispatches:
+            dispatch = planned.order
+            session = self._open.get(dispatch.node)
+            if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
                 continue
-            if order.node not in self._know_later_options and (option := later_option(order.executor, order.config)):
-                self._refuse(order, f"node {order.node} doesn't know {in_words(option)}: upgrade it")
-            elif (ready := self._with_secrets(order, session)) is not None:
-                self._grant(session)  # a slow store may have confirmed the renewal only together with this step
-                session.send(Orders(dispatch.spool, (ready,)))  # together, they might exceed a frame
-                self.unconfirmed[order.key] = now
+            inventory = self._capabilities.get(dispatch.node)
+            knows_options = inventory is not None and inventory.knows_later_options
+            if not knows_options and (option := later_option(dispatch.executor, dispatch.config)):
+                self._refuse(dispatch, f"node {dispatch.node} doesn't know {in_words(option)}: upgrade it")
+            elif (ready := self._with_secrets(dispatch, session)) is not None:
+                # A slow store may only just have confirmed the leader's own lease, so a grant may still be pending.
+                self._grant_lease(session)
+                session.send(Orders(planned.spool, (ready,)))  # a batch might exceed the frame limit
+                self.unconfirmed[dispatch.key] = now
 
-    def _refuse(self, order: Order, reason: str) -> None:
-        """Let the attempt fail without sending its order."""
-        self._inbox.reject(Rejected(order.key, reason), self._now())
+    def _refuse(self, dispatch: Order, reason: str) -> None:
+        """Let the attempt fail without sending its dispatch."""
+        self._inbox.reject(Rejected(dispatch.key, reason), self._now())
         self._wake()
 
-    def _with_secrets(self, order: Order, session: Session) -> Order | None:
+    def _with_secrets(self, dispatch: Order, session: Session) -> Order | None:
         """Add the secrets that the execution needs, and the hidden options, so that the node masks them too. If that is
         impossible, the attempt fails: return None."""
-        names = order.named_secrets
-        hidden = {f"({name})": order.config[name] for name in hidden_options.of_executor(order.executor, order.config)}
+        names = dispatch.named_secrets
+        hidden = {
+            f"({name})": dispatch.config[name]
+            for name in hidden_options.of_executor(dispatch.executor, dispatch.config)
+        }
         if not names:
-            return msgspec.structs.replace(order, secrets=hidden) if hidden else order
+            return msgspec.structs.replace(dispatch, secrets=hidden) if hidden else dispatch
         try:
-            if session.node not in self._take_secrets:
+            if session.node not in self._capabilities or not self._capabilities[session.node].takes_secrets:
                 raise Unusable(f"node {session.node} can't take secrets: upgrade it")
             secrets = hidden | {name: self._secret(name) for name in names}
         except Unusable as error:
-            self._refuse(order, str(error))
+            self._refuse(dispatch, str(error))
             return None
-        if not (session.encrypted or self._warned):
-            self._warned = True
+        if not (session.encrypted or self._warned_of_plaintext):
+            self._warned_of_plaintext = True
             log.warning("jobs' secrets are sent to %s unencrypted: give every node the same --encrypt", session.node)
-        return msgspec.structs.replace(order, secrets=secrets)
+        return msgspec.structs.replace(dispatch, secrets=secrets)
 
     def send_kills(self, kills: Sequence[Kill]) -> None:
         for kill in kills:

@@ -1,4 +1,4 @@
-"""A server's term as the leader: from its claim until it steps down."""
+"""Runs one server's term as the leader: loads the scheduler state, runs the `Leader`, and connects to the nodes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class LeaderTerm:
         store: StoreId | None,
     ) -> None:
         self.leader: Leader | None = None
-        """None until the board is loaded."""
+        """The current leader, or None while the scheduler state is loading."""
         self.clocks = NodeClocks()
         self._resources = resources
         self._epoch = epoch
@@ -50,7 +50,7 @@ class LeaderTerm:
 
     @property
     def faults(self) -> list[str]:
-        """What keeps the leader from working, as messages for people."""
+        """What keeps the leader from working, as messages for users."""
         if self.leader is not None:
             return self.leader.faults
         return [self._correction.fault] if self._correction.fault else []
@@ -62,7 +62,7 @@ class LeaderTerm:
             self.leader.stop()
 
     async def run(self) -> None:
-        """Lead until `stop`. Raises Deposed, also in a group."""
+        """Lead until `stop`. Raises LeadershipLostError, possibly in an exception group."""
         metrics = self._resources.metrics
         metrics.started_leading(self._epoch.value.epoch)
         try:
@@ -76,6 +76,7 @@ class LeaderTerm:
                     sessions.cancel()
                 if self._stopping:
                     return
+                # The leader has returned because its state has to be reloaded, for example after a clock jump.
                 self.leader = None
                 self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
         finally:
@@ -84,30 +85,30 @@ class LeaderTerm:
     async def _keep_sessions(self, sessions: Sessions) -> None:
         """Stay in session with every member that is alive."""
         collect_only_new()
-        here, members = self._node.name, self._resources.members
-        kept: dict[tuple[str, str], asyncio.Task[None]] = {}
+        own_name, members = self._node.name, self._resources.members
+        tasks: dict[tuple[str, str], asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
             needed(group, keep_local_session(sessions, self._node), "the session with this node")
-            clocks = self.clocks.run(self._dialer, here, self._keys, members)
+            clocks = self.clocks.run(self._dialer, own_name, self._keys, members)
             needed(group, clocks, "the comparison of the nodes' clocks")
             while True:
                 self._members_changed.clear()
-                others = [member for member in members() if member.alive and member.name != here]
-                wanted = {(member.name, member.tags["rpc_addr"]): member for member in others}
-                for gone in [key for key in kept if key not in wanted]:
-                    kept.pop(gone).cancel()
-                for key, member in wanted.items():
-                    if key not in kept:
+                others = [member for member in members() if member.alive and member.name != own_name]
+                alive_nodes = {(member.name, member.tags["rpc_addr"]): member for member in others}
+                for gone in [key for key in tasks if key not in alive_nodes]:
+                    tasks.pop(gone).cancel()
+                for key, member in alive_nodes.items():
+                    if key not in tasks:
                         session = keep_session(
-                            sessions, self.clocks, self._dialer, member, here, self._keys, self._store
+                            sessions, self.clocks, self._dialer, member, own_name, self._keys, self._store
                         )
-                        kept[key] = needed(group, session, f"the session with {member.name}")
+                        tasks[key] = needed(group, session, f"the session with {member.name}")
                 await self._members_changed.wait()
 
 
 async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: ClockCorrection) -> Leader:
-    """Load a board and return its leader, once this server's clock is right and the store has no decisions from the
-    future. Raises Deposed."""
+    """Load the scheduler state and return its leader, once this server's clock is right and the store has no decisions
+    from the future. Raises LeadershipLostError."""
     jumps = Jumps(apart(resources.now()))
     await mirror_reaches(resources, epoch.revision)
     await resources.holder.check()

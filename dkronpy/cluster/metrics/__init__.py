@@ -1,4 +1,4 @@
-"""Metrics for Prometheus and statsd."""
+"""Exports metrics to Prometheus and statsd."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Serve the metrics of jobs from a history to Prometheus, in a separate process that needs no server."""
+"""Serves the metrics of jobs from a history to Prometheus, in a separate process that needs no server."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ log = logging.getLogger(__name__)
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 PAGE: Final = 500
-"""The number of jobs read at a time."""
 
 
 class Exporter:
-    """Serves metrics, and reads them again after `cache_time` seconds. A history has no executions in flight."""
+    """Serves the jobs' metrics, cached for `cache_time` seconds. Running executions are missing: the history lacks
+    them."""
 
     def __init__(
         self, history: History, text: JobText, *, cache_time: float, clock: Callable[[], float] = time.monotonic
@@ -32,16 +32,16 @@ class Exporter:
         self._cache_time = cache_time
         self._clock = clock
         self._read_at: float | None = None
-        self._took = 0.0
+        self._read_seconds = 0.0
         self._rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def exposition(self) -> bytes:
         """Return the metrics as text. Raises HistoryError."""
-        async with self._turn:
+        async with self._lock:
             if self._read_at is None or self._clock() - self._read_at >= self._cache_time:
                 await self._read()
-            return await asyncio.to_thread(self._text_of_rows)
+            return await asyncio.to_thread(self._render)
 
     def forget(self) -> None:
         """Read the history again at the next request."""
@@ -63,7 +63,7 @@ class Exporter:
         return app
 
     async def _read(self) -> None:
-        begun = self._clock()
+        started_at = self._clock()
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         after = ""
         while True:
@@ -74,25 +74,35 @@ class Exporter:
             after = page[-1].job
         self._rows = rows
         self._read_at = self._clock()
-        self._took = self._read_at - begun
+        self._read_seconds = self._read_at - started_at
 
     def _to_rows(self, page: Sequence[JobFigures]) -> dict[str, tuple[tuple[int, int], JobRow]]:
-        """Return the rows of a page. Reuses rows whose figures have not changed."""
+        """Return each job's statistics version and metric row. A row is reused while the version is unchanged."""
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
-        for of in page:
-            if of.shadow:
+        for record in page:
+            if record.shadow:
                 continue
-            held = self._rows.get(of.job)
-            if held is None or held[0] != of.figures.age:
-                values = stored_quantiles(of, self._text.quantiles)
-                held = (
-                    of.figures.age,
-                    JobRow(of.job, of.success, of.failed, of.figures, of.last, values, dsari_name=of.dsari_name),
+            cached = self._rows.get(record.job)
+            if cached is None or cached[0] != record.figures.age:
+                values = stored_quantiles(record, self._text.quantiles)
+                cached = (
+                    record.figures.age,
+                    JobRow(
+                        record.job,
+                        record.success,
+                        record.failed,
+                        record.figures,
+                        record.last,
+                        values,
+                        dsari_name=record.dsari_name,
+                    ),
                 )
-            rows[of.job] = held
+            rows[record.job] = cached
         return rows
 
-    def _text_of_rows(self) -> bytes:
+    def _render(self) -> bytes:
         text = self._text
         rows = [row for _, row in self._rows.values()]
-        return "".join((*text.parts(rows, ()), text.about(self._took), version_info("dkron_build_info"))).encode()
+        return "".join(
+            (*text.parts(rows, ()), text.about(self._read_seconds), version_info("dkron_build_info"))
+        ).encode()

@@ -1,9 +1,12 @@
-"""Gauges for Prometheus."""
+"""Defines the Prometheus collectors whose gauges are computed at each scrape.
+
+A check is a job whose result is read like a Nagios plug-in's. A shadow job is scheduled but starts nothing."""
 
 from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
@@ -16,6 +19,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.checks import Figure, figures
 from dkronpy.core.planner.board import Board
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 
 # ---- The latest results of checks, for Prometheus. The leader exports those it has seen since it became leader.
@@ -23,7 +27,6 @@ from dkronpy.storage.catalog.mirror import Mirror
 MAX_CHECKS: Final = 5_000
 """The most results that are kept, one for each check and node."""
 MAX_FIGURES: Final = 10_000
-"""The most performance data that is exported."""
 
 
 class _Check(NamedTuple):
@@ -37,31 +40,32 @@ class _Check(NamedTuple):
 
 
 class CheckResults(Collector):
-    """The latest results by job and node. `board` returns the leader's board, or None while another server leads; all
-    results are then dropped."""
+    """Collects the latest check results by job and node. The callback returns the scheduler state, or None while
+    another server leads, which drops all results."""
 
     def __init__(self, board: Callable[[], Board | None]) -> None:
         self._board = board
-        self._found: dict[tuple[str, str], _Check] = {}
+        self._results: dict[tuple[str, str], _Check] = {}
 
     def add(self, execution: Execution, output: bytes) -> None:
         """Keep a result, unless it belongs to an older run. `output` is the complete output, or empty if it is too
         long."""
         key = (execution.job, execution.node)
-        if key not in self._found and len(self._found) >= MAX_CHECKS:
+        if key not in self._results and len(self._results) >= MAX_CHECKS:
             self._drop_old()
-        held = self._found.get(key)
-        if len(self._found) < MAX_CHECKS if held is None else held.run <= execution.group:
+        previous = self._results.get(key)
+        should_keep = len(self._results) < MAX_CHECKS if previous is None else previous.run <= execution.group
+        if should_keep:
             ended = (execution.finished or 0) / 1e9
-            self._found[key] = _Check(execution.group, execution.check.code, ended, figures(output))
+            self._results[key] = _Check(execution.group, execution.check.code, ended, figures(output))
 
     def _drop_old(self) -> None:
         """Drop the results of deleted jobs and of shadows, and those of nodes on which a job's newest run did not take
         place."""
         board = self._board()
-        self._found = {
+        self._results = {
             (job, node): check
-            for (job, node), check in self._found.items()
+            for (job, node), check in self._results.items()
             if board is not None
             and job in board.jobs
             and not board.jobs[job].shadow
@@ -78,14 +82,14 @@ class CheckResults(Collector):
         values = GaugeMetricFamily(
             "dkron_check_value", "Performance data of a check, in its own units.", labels=(*labels, "label", "unit")
         )
-        left = MAX_FIGURES
-        for key, check in self._found.items():
+        remaining = MAX_FIGURES
+        for key, check in self._results.items():
             status.add_metric(key, check.status)
             times.add_metric(key, check.at)
-            for figure in check.figures[:left]:
+            for figure in check.figures[:remaining]:
                 values.add_metric((*key, figure.label, figure.unit), figure.value)
-            left -= min(left, len(check.figures))
-        return (status, times, values) if self._found else ()
+            remaining -= min(remaining, len(check.figures))
+        return (status, times, values) if self._results else ()
 
 
 # ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates.
@@ -97,17 +101,14 @@ class JobRows(Protocol):
     def rows(self, jobs: Iterable[str]) -> list[JobRow]: ...
 
 
+@dataclass
 class LeaderView:
-    """The leader's view of the cluster. `history_away` returns for how many seconds the history has not been
-    writable."""
+    """The part of the leader's state that metrics are computed from."""
 
-    def __init__(
-        self, board: Board, figures: JobRows, now: Callable[[], int], history_away: Callable[[], float] = lambda: 0.0
-    ) -> None:
-        self.board = board
-        self.history_away = history_away
-        self._figures = figures
-        self.now = now
+    board: Board
+    statistics: JobRows
+    now: Callable[[], TimeNs]
+    history_away: Callable[[], float] = field(default=lambda: 0.0)
 
     @property
     def lag(self) -> float:
@@ -116,12 +117,11 @@ class LeaderView:
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
     def counted(self) -> list[str]:
-        """Return the names of the jobs that count in metrics: all but shadows."""
+        """Return the names of all jobs except shadow jobs."""
         return [name for name, job in self.board.jobs.items() if not job.shadow]
 
     def rows(self) -> list[JobRow]:
-        """Return the metrics of the jobs that count."""
-        return self._figures.rows(self.counted())
+        return self.statistics.rows(self.counted())
 
     def running(self) -> list[RunningRow]:
         """Return the executions in flight."""
@@ -140,7 +140,7 @@ class LeaderGauges(Collector):
             return
         board = leader.board
         waiting = sum(map(len, board.queue.by_job.values()))
-        for name, meaning, value in (
+        for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag),
             ("dkron_jobs", "Scheduled jobs.", len(leader.counted())),
             ("dkron_queued_executions", "Retries that wait for their time.", len(board.retries)),
@@ -153,48 +153,41 @@ class LeaderGauges(Collector):
                 leader.history_away(),
             ),
         ):
-            yield GaugeMetricFamily(name, meaning, value=value)
+            yield GaugeMetricFamily(name, help_text, value=value)
 
 
+@dataclass(eq=False)
 class ClusterGauges(Collector):
-    """The nodes and the pause, exported only while `leading`. `offsets` returns how many seconds each node's
-    clock is ahead of this server's; `now` returns ns since the epoch."""
+    """Collects the state of the nodes and of the cluster-wide pause, on the leader only. `offsets` returns how many
+    seconds each node's clock is ahead of this server's."""
 
-    def __init__(
-        self,
-        leading: Callable[[], bool],
-        mirror: Mirror,
-        nodes: Callable[[], Sequence[Member]],
-        offsets: Callable[[], Mapping[str, float]],
-        now: Callable[[], int],
-    ) -> None:
-        self._leading = leading
-        self._mirror = mirror
-        self._nodes = nodes
-        self._offsets = offsets
-        self._now = now
+    leading: Callable[[], bool]
+    mirror: Mirror
+    nodes: Callable[[], Sequence[Member]]
+    offsets: Callable[[], Mapping[str, float]]
+    now: Callable[[], TimeNs]
 
     def collect(self) -> Iterable[Metric]:
-        if not self._leading():
+        if not self.leading():
             return
         state = GaugeMetricFamily("dkron_node_state", "1 for the node's current state.", labels=("node", "state"))
-        for node in self._nodes():
+        for node in self.nodes():
             state.add_metric((node.name, node.status.name.lower()), 1)
         yield state
-        drained = {name: self._since(drain.value.since) for name, drain in self._mirror.drains.items()}
+        drained = {name: self._seconds_since(drain.value.since) for name, drain in self.mirror.drains.items()}
         yield labelled("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
         yield labelled(
             "dkron_node_clock_offset_seconds",
             "How far the node's clock is ahead of the leader's; negative if it is behind.",
             "node",
-            self._offsets(),
+            self.offsets(),
         )
-        pause = self._mirror.pause
-        paused = 0.0 if pause is None or not pause.value.holds else self._since(pause.value.since)
+        pause = self.mirror.pause
+        paused = 0.0 if pause is None or not pause.value.holds else self._seconds_since(pause.value.since)
         yield GaugeMetricFamily("dkron_paused_seconds", "How long all scheduling has been paused.", value=paused)
 
-    def _since(self, at: int) -> float:
-        return max(self._now() - at, 0) / 1e9
+    def _seconds_since(self, at: TimeNs) -> float:
+        return max(self.now() - at, 0) / 1e9
 
 
 class DiskGauges(Collector):
@@ -215,24 +208,24 @@ class DiskGauges(Collector):
 
 
 class CertificateGauge(Collector):
-    """The certificates of a port, `rpc` or `http`. `left` returns the seconds until each expires, by its role."""
+    """Collects the time until the certificates of the `rpc` or `http` port expire, by each certificate's role."""
 
-    def __init__(self, port: str, left: Callable[[], Mapping[str, float]]) -> None:
+    def __init__(self, port: str, seconds_left: Callable[[], Mapping[str, float]]) -> None:
         self._port = port
-        self._left = left
+        self._seconds_left = seconds_left
 
     def collect(self) -> Iterable[Metric]:
         yield labelled(
             f"dkron_{self._port}_certificate_left_seconds",
             f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires.",
             "certificate",
-            self._left(),
+            self._seconds_left(),
         )
 
 
-def labelled(name: str, meaning: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
+def labelled(name: str, help_text: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
     """Return a gauge with one label."""
-    gauge = GaugeMetricFamily(name, meaning, labels=(label,))
+    gauge = GaugeMetricFamily(name, help_text, labels=(label,))
     for key, value in values.items():
         gauge.add_metric((key,), value)
     return gauge

@@ -1,4 +1,6 @@
-"""The metrics of jobs."""
+"""Renders the per-job metrics for Prometheus, and estimates the quantiles in them.
+
+The metrics can also be rendered under the names of dsari, another scheduler, so that its dashboards keep working."""
 
 from __future__ import annotations
 
@@ -13,6 +15,7 @@ from fastdigest import TDigest
 
 from dkronpy import __version__
 from dkronpy.core.model.runs.figures import Figures, JobFigures, RunMark
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
 
@@ -28,32 +31,32 @@ QUANTILES = (0.01, 0.1, 0.5, 0.9, 0.99)
 
 def fold(digest: bytes, values: Sequence[float]) -> bytes:
     """Add values to a digest; b"" is an empty one. Raises ValueError for an invalid digest."""
-    held = _read(digest)
-    held.batch_update(values)
-    return zlib.compress(held.to_bytes(), 1)
+    tdigest = _decode_digest(digest)
+    tdigest.batch_update(values)
+    return zlib.compress(tdigest.to_bytes(), 1)
 
 
-def quantiles_of(digest: bytes, wanted: Sequence[float]) -> tuple[float, ...]:
+def quantiles_of(digest: bytes, levels: Sequence[float]) -> tuple[float, ...]:
     """Return the values at these quantiles; () for an empty digest. Raises ValueError for an invalid one."""
-    held = _read(digest)
-    return () if held.is_empty() else tuple(held.quantile_vec(wanted))
+    tdigest = _decode_digest(digest)
+    return () if tdigest.is_empty() else tuple(tdigest.quantile_vec(levels))
 
 
-def quantiles_among(values: Sequence[float], wanted: Sequence[float]) -> tuple[float, ...]:
+def quantiles_among(values: Sequence[float], levels: Sequence[float]) -> tuple[float, ...]:
     """Return exact quantiles by linear interpolation; () if there are no values."""
     ordered = sorted(values)
     if not ordered:
         return ()
     quantiles: list[float] = []
-    for quantile in wanted:
-        place = (len(ordered) - 1) * quantile
-        below = int(place)
+    for quantile in levels:
+        position = (len(ordered) - 1) * quantile
+        below = int(position)
         above = min(below + 1, len(ordered) - 1)
-        quantiles.append(ordered[below] + (ordered[above] - ordered[below]) * (place - below))
+        quantiles.append(ordered[below] + (ordered[above] - ordered[below]) * (position - below))
     return tuple(quantiles)
 
 
-def _read(digest: bytes) -> TDigest:
+def _decode_digest(digest: bytes) -> TDigest:
     if not digest:
         return TDigest(max_centroids=CENTROIDS)
     try:
@@ -65,7 +68,7 @@ def _read(digest: bytes) -> TDigest:
 # ---- The metrics of jobs in Prometheus' text format, also under the names of dsari's exporter.
 #
 # This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
-# lines of a job are reused until its figures change.
+# lines of a job are reused until its statistics change.
 
 _T = TypeVar("_T")
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
@@ -77,7 +80,7 @@ Values: TypeAlias = tuple[tuple[float, ...], tuple[float, ...]]
 
 @dataclass(frozen=True, slots=True)
 class JobRow:
-    """One job's figures."""
+    """The numbers from which one job's metrics are rendered."""
 
     job: str
     success: int
@@ -85,7 +88,7 @@ class JobRow:
     figures: Figures
     last: RunMark | None
     values: Values | None = None
-    """The quantiles; None if everything observed is still in `figures.recent`."""
+    """The quantiles, or None if they can be computed from the recent observations in the statistics."""
     missed: int | None = None
     """Missed runs; None if unknown."""
     dsari_name: str = ""
@@ -94,12 +97,12 @@ class JobRow:
 
 @dataclass(frozen=True, slots=True)
 class RunningRow:
-    """An execution in flight. Times are in ns; `started` is None until the start is known."""
+    """A running execution. `fire` is when it was due, and `started` is None until the start is known."""
 
     job: str
     id: str
-    fire: int
-    started: int | None
+    fire: TimeNs
+    started: TimeNs | None
 
 
 _Samples: TypeAlias = float | list[tuple[str, str, object]] | None
@@ -118,24 +121,23 @@ class _Family:
     help: str
 
 
-def _summary(points: _Points, total: int, count: int) -> _Samples:
-    """Return the samples of a summary. `total` is in ns."""
+def _summary(points: _Points, total: DurationNs, count: int) -> _Samples:
     quantiles = [("", f',quantile="{quantile!r}"', f"{value:.9g}") for quantile, value in points]
     return [*quantiles, ("_sum", "", total / 1e9), ("_count", "", count)]
 
 
 def _outcomes(row: JobRow) -> _Samples:
-    figures = row.figures
+    statistics = row.figures
     return [
         ("", ',outcome="success"', row.success),
-        ("", ',outcome="failed"', row.failed - figures.timed_out - figures.killed - figures.lost),
-        ("", ',outcome="timed_out"', figures.timed_out),
-        ("", ',outcome="killed"', figures.killed),
-        ("", ',outcome="lost"', figures.lost),
+        ("", ',outcome="failed"', row.failed - statistics.timed_out - statistics.killed - statistics.lost),
+        ("", ',outcome="timed_out"', statistics.timed_out),
+        ("", ',outcome="killed"', statistics.killed),
+        ("", ',outcome="lost"', statistics.lost),
     ]
 
 
-_OF_JOBS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]] = {
+_JOB_METRICS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]] = {
     _Family("dkron_runs_total", "dsari_run_count", "counter", "Executions that ended."):
         lambda row, *_: row.success + row.failed,
     _Family("dkron_runs_success_total", "dsari_run_success_count", "counter", "Executions that succeeded."):
@@ -173,7 +175,7 @@ _OF_JOBS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]
         lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,
 }  # fmt: skip
 """Each metric of jobs, and how its samples follow from a job's row, its durations and its latencies."""
-_IN_FLIGHT: Final[Mapping[_Family, Callable[[RunningRow], int | None]]] = {
+_RUNNING_METRICS: Final[Mapping[_Family, Callable[[RunningRow], TimeNs | None]]] = {
     _Family(
         "dkron_running_run_schedule_time", "dsari_running_run_schedule_time", "gauge",
         "When an execution in flight was due.",
@@ -184,26 +186,28 @@ _IN_FLIGHT: Final[Mapping[_Family, Callable[[RunningRow], int | None]]] = {
     ):
         lambda run: run.started or None,
 }  # fmt: skip
-"""Each metric of executions in flight, and its time (ns) for one of them."""
+"""Each metric of running executions, and the function that returns its time for one execution."""
 
 
-def stored_quantiles(of: JobFigures, quantiles: Sequence[float]) -> Values:
+def stored_quantiles(record: JobFigures, quantiles: Sequence[float]) -> Values:
     """Return the quantiles from the digests in the history."""
     try:
-        return quantiles_of(of.durations, quantiles), quantiles_of(of.latencies, quantiles)
+        return quantiles_of(record.durations, quantiles), quantiles_of(record.latencies, quantiles)
     except ValueError as error:
-        log.error("cannot read a job's quantiles from the history: %s", error, extra={"job": of.job})
+        log.error("cannot read a job's quantiles from the history: %s", error, extra={"job": record.job})
         return (), ()
 
 
 class JobText:
-    """Writes rows as text, with `dsari` a second time with dsari's names of metrics and jobs. Reuses the text of a row
-    while the same object is passed."""
+    """Renders rows in Prometheus' text format, and with `dsari` a second time under dsari's names. A row's text is
+    reused for as long as the same row object is passed."""
 
     def __init__(self, quantiles: Sequence[float] = QUANTILES, *, dsari: bool = False) -> None:
         self.quantiles = tuple(quantiles)
         self.dsari = dsari
-        self._vocabularies = {theirs: _named(_OF_JOBS, theirs) for theirs in ((False, True) if dsari else (False,))}
+        self._metrics_by_naming = {
+            for_dsari: _with_names(_JOB_METRICS, for_dsari) for for_dsari in ((False, True) if dsari else (False,))
+        }
         """The metrics of jobs in the order of the text, by whether they have dsari's names."""
         self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         """By job: the row, the job's name in dsari, and the lines."""
@@ -213,31 +217,31 @@ class JobText:
         renamed = _dsari_names(rows) if self.dsari else {}
         written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         for row in rows:
-            theirs, cached = renamed.get(row.job, row.job), self._cache.get(row.job)
-            if cached is None or cached[0] is not row or cached[1] != theirs:
-                cached = (row, theirs, self._lines(row, theirs))
+            dsari_name, cached = renamed.get(row.job, row.job), self._cache.get(row.job)
+            if cached is None or cached[0] is not row or cached[1] != dsari_name:
+                cached = (row, dsari_name, self._lines(row, dsari_name))
             written[row.job] = cached
         self._cache = written
         columns = zip(*(texts for _, _, texts in written.values()), strict=True)
-        for dsari, metrics in self._vocabularies.items():
+        for dsari, metrics in self._metrics_by_naming.items():
             for name, family, _ in metrics:
                 yield head(name, family.kind, family.help)
                 yield from next(columns, ())
             names = renamed if dsari else {}
-            for name, family, time_of in _named(_IN_FLIGHT, dsari):
+            for name, family, time_of in _with_names(_RUNNING_METRICS, dsari):
                 yield head(name, family.kind, family.help)
                 for run in running:
                     if (at := time_of(run)) is not None:
-                        yield f"{name}{{{_run(run, names)}}} {at / 1e9!r}\n"
+                        yield f"{name}{{{_run_labels(run, names)}}} {at / 1e9!r}\n"
 
-    def about(self, took: float) -> str:
-        """Return the metrics about the exporter itself. `took` is how many seconds it took to collect the figures."""
+    def about(self, seconds: float) -> str:
+        """Return the metrics about the exporter itself."""
         names = [("dkron_time_seconds", "dkron_exporter_collect_seconds")]
         if self.dsari:
             names.append(("dsari_time", "dsari_exporter_collect_seconds"))
         parts = [
             f"{head(now, 'gauge', 'Time of this server.')}{now} {time.time()!r}\n"
-            f"{head(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {took!r}\n"
+            f"{head(collecting, 'gauge', 'Time it took to collect the metrics of jobs.')}{collecting} {seconds!r}\n"
             for now, collecting in names
         ]
         if self.dsari:
@@ -245,14 +249,14 @@ class JobText:
         return "".join(parts)
 
     def _lines(self, row: JobRow, dsari_name: str) -> tuple[str, ...]:
-        """Return the row's lines for each metric in `_vocabularies`."""
+        """Return the row's lines for each metric in `_metrics_by_naming`."""
         durations, latencies = (
             [*zip(self.quantiles, values, strict=False)]
             for values in row.values or _recent_quantiles(row.figures, self.quantiles)
         )
         lines: list[str] = []
-        for dsari, metrics in self._vocabularies.items():
-            label = _job(dsari_name if dsari else row.job)
+        for dsari, metrics in self._metrics_by_naming.items():
+            label = _job_label(dsari_name if dsari else row.job)
             for name, _, samples_of in metrics:
                 samples = samples_of(row, durations, latencies)
                 if isinstance(samples, list):
@@ -262,8 +266,8 @@ class JobText:
         return tuple(lines)
 
 
-def _recent_quantiles(figures: Figures, quantiles: Sequence[float]) -> Values:
-    pairs = list(figures.recent_after(0))
+def _recent_quantiles(statistics: Figures, quantiles: Sequence[float]) -> Values:
+    pairs = list(statistics.recent_after(0))
     durations = quantiles_among([duration for duration, _ in pairs], quantiles)
     return durations, quantiles_among([latency for _, latency in pairs], quantiles)
 
@@ -277,25 +281,27 @@ def head(name: str, kind: str, help: str) -> str:
     return f"# HELP {name} {help}\n# TYPE {name} {kind}\n"
 
 
-def _named(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
+def _with_names(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
     """Return the metrics with their names in dkronpy or in dsari, without those that dsari lacks."""
-    return [(name, family, of) for family, of in metrics.items() if (name := family.dsari if dsari else family.ours)]
+    return [
+        (name, family, getter) for family, getter in metrics.items() if (name := family.dsari if dsari else family.ours)
+    ]
 
 
 def _dsari_names(rows: Collection[JobRow]) -> dict[str, str]:
-    """Return the names in dsari of those jobs that have another here. A copy of a job has the same, but labels must be
-    unique: the first job by name keeps it."""
-    here = {row.job for row in rows}
+    """Return the dsari name of each job that was renamed when it was imported. Copies of a job share that name, but
+    labels must be unique, so only the alphabetically first job keeps it."""
+    job_names = {row.job for row in rows}
     names: dict[str, str] = {}
     for row in rows:
-        if (name := row.dsari_name) and name not in here:
+        if (name := row.dsari_name) and name not in job_names:
             names[name] = min(names.get(name, row.job), row.job)
     return {job: name for name, job in names.items()}
 
 
-def _job(name: str) -> str:
+def _job_label(name: str) -> str:
     return f'job_name="{name.translate(_ESCAPES)}"'
 
 
-def _run(run: RunningRow, names: Mapping[str, str]) -> str:
-    return f'{_job(names.get(run.job, run.job))},run_id="{run.id.translate(_ESCAPES)}"'
+def _run_labels(run: RunningRow, names: Mapping[str, str]) -> str:
+    return f'{_job_label(names.get(run.job, run.job))},run_id="{run.id.translate(_ESCAPES)}"'

@@ -1,9 +1,9 @@
-"""The Prometheus metrics of one node. The leader also exports those of the whole cluster. Names and units follow
-Prometheus' conventions."""
+"""Declares and updates the Prometheus metrics of one node. The leader also exports the metrics of the whole cluster."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.process_collector import ProcessCollector
@@ -35,45 +35,34 @@ class Metrics:
         ProcessCollector(registry=registry)
         registry.register(LeaderGauges(lambda: self.lead))
         registry.register(self.checks)
-        Gauge("dkron_build_info", "Always 1.", ("version",), registry=registry).labels(__version__).set(1)
-        self.leading = Gauge("dkron_leader", "1 on the leader, else 0.", registry=registry)
-        self.epoch = Gauge("dkron_leader_epoch", "Epoch of this node's last claim.", registry=registry)
-        self.clock_offset = Gauge(
-            "dkron_clock_offset_seconds",
-            "Largest difference between this server's clock and another server's.",
-            registry=registry,
+        gauge = partial(Gauge, registry=registry)
+        histogram = partial(Histogram, registry=registry)
+        gauge("dkron_build_info", "Always 1.", ("version",)).labels(__version__).set(1)
+        self.leading = gauge("dkron_leader", "1 on the leader, else 0.")
+        self.epoch = gauge("dkron_leader_epoch", "Epoch of this node's last claim.")
+        self.clock_offset = gauge(
+            "dkron_clock_offset_seconds", "Largest difference between this server's clock and another server's."
         )
-        self.lateness = Histogram(
-            "dkron_lateness_seconds",
-            "From a scheduled fire to the start of its first attempt.",
-            buckets=LATENESS,
-            registry=registry,
+        self.lateness = histogram(
+            "dkron_lateness_seconds", "From a scheduled fire to the start of its first attempt.", buckets=LATENESS
         )
-        self.dispatch = Histogram(
+        self.dispatch = histogram(
             "dkron_dispatch_seconds",
             "Lateness of runs, without the time that they waited for their turn or for a node.",
             buckets=LATENESS,
-            registry=registry,
         )
-        self.duration = Histogram(
-            "dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION, registry=registry
-        )
+        self.duration = histogram("dkron_duration_seconds", "From start to end of an execution.", buckets=DURATION)
         self.fires = Counter(
             "dkron_fires",
             "Fires and triggers decided, by outcome and reason.",
             ("outcome", "reason"),
             registry=registry,
         )
-        self.commit_seconds = Histogram(
-            "dkron_store_commit_seconds",
-            "How long the store took for the leader's commits.",
-            buckets=COMMIT,
-            registry=registry,
+        self.commit_seconds = histogram(
+            "dkron_store_commit_seconds", "How long the store took for the leader's commits.", buckets=COMMIT
         )
-        self.store_failing = Gauge(
-            "dkron_store_failing_seconds",
-            "How long calls to the store have been failing, 0 if they succeed.",
-            registry=registry,
+        self.store_failing = gauge(
+            "dkron_store_failing_seconds", "How long calls to the store have been failing, 0 if they succeed."
         )
         self._notifications = Counter(
             "dkron_notifications", "Notifications that were sent or given up.", ("outcome",), registry=registry
@@ -84,11 +73,9 @@ class Metrics:
             ("receiver", "outcome"),
             registry=registry,
         )
-        self.running = Gauge("dkron_running_executions", "Executions in flight on this node.", registry=registry)
-        self.issues = Gauge("dkron_health_issues", "Issues that /health reports.", registry=registry)
-        self.loop_lag = Gauge(
-            "dkron_event_loop_lag_seconds", "Largest delay of the event loop in the last second.", registry=registry
-        )
+        self.running = gauge("dkron_running_executions", "Executions in flight on this node.")
+        self.issues = gauge("dkron_health_issues", "Issues that /health reports.")
+        self.loop_lag = gauge("dkron_event_loop_lag_seconds", "Largest delay of the event loop in the last second.")
 
     def started_leading(self, epoch: int) -> None:
         """Record that this node has become the leader."""
@@ -114,7 +101,7 @@ class Metrics:
         self._notifications.labels(outcome).inc()
 
     def stepped(self, step: Step) -> None:
-        """Count the decisions of a committed step, and the executions that it archived."""
+        """Count the scheduling decisions and the finished executions of a commit by the leader."""
         for execution in step.decided:
             if execution.reason == Reason.SHADOW:
                 continue
@@ -123,7 +110,7 @@ class Metrics:
         for execution, report in step.results:
             if execution.check:
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
-            if execution.attempt and not execution.state.ran:  # decided as a run, but its node never got the order
+            if execution.attempt and not execution.state.ran:  # decided as a run, but its node never got the dispatch
                 self.fires.labels(execution.state.value, execution.reason).inc()
             if execution.state.ran:
                 for sink in self.sinks:
@@ -132,7 +119,7 @@ class Metrics:
                 continue
             if execution.start_delay is not None:
                 self.lateness.observe(execution.start_delay / 1e9)
-                since_its_turn = max(execution.started - execution.not_before, 0)
-                self.dispatch.observe(min(execution.start_delay, since_its_turn) / 1e9)
+                since_eligible = max(execution.started - execution.not_before, 0)
+                self.dispatch.observe(min(execution.start_delay, since_eligible) / 1e9)
             if execution.finished is not None and execution.state is not State.LOST:
                 self.duration.observe(max(execution.finished - execution.started, 0) / 1e9)

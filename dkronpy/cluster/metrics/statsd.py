@@ -1,4 +1,4 @@
-"""Send metrics to statsd or DogStatsD by UDP: Dkron 1's events, executions, and every ten seconds the node's metrics.
+"""Sends metrics to statsd or DogStatsD over UDP: Dkron 1's events, executions, and regularly all metrics of the node.
 
 As usual with statsd, lost datagrams are not sent again."""
 
@@ -14,22 +14,24 @@ from typing import Final
 from prometheus_client import CollectorRegistry
 
 from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.units import DurationNs
+from dkronpy.util.logs import FirstFailure
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import first_address
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.threads import Threads
 
 log = logging.getLogger(__name__)
 
 PREFIX: Final = "dkron"
 DATAGRAM: Final = 1400
-"""The largest datagram in bytes; it fits an Ethernet frame."""
+"""A datagram of this size fits into one Ethernet frame."""
 DELAY: Final = 0.1
 """Seconds that a line waits for others, to share a datagram."""
 REPORT_INTERVAL: Final = 10.0
-"""Seconds between two reports of the node's metrics."""
-_UNSENT: Final = 1000
-"""The most datagrams that wait for a name server."""
-_FLAT: Final = str.maketrans(": |@#\n", "______")
+_MAX_QUEUED_DATAGRAMS: Final = 1000
+"""Datagrams queue up while the name server is slow. Further ones are dropped."""
+_SANITIZE_TABLE: Final = str.maketrans(": |@#\n", "______")
 
 
 class Statsd:
@@ -40,14 +42,14 @@ class Statsd:
         self._sockets: dict[socket.AddressFamily, socket.socket] = {}
         self._address = (host, port)
         self._sender = Threads("statsd")
-        """Each datagram may need a look-up of the host's name."""
-        self._node = node.translate(_FLAT).replace(".", "_")
+        """Datagrams are sent from a thread, because each may need a DNS look-up."""
+        self._node = node.translate(_SANITIZE_TABLE).replace(".", "_")
         self._tags = None if tags is None else [*tags, f"node:{node}"]
         self._lines: list[str] = []
         self._size = 0
         self._timer: asyncio.TimerHandle | None = None
-        self._failing = False
-        self._counted: dict[str, float] = {}
+        self._failures = FirstFailure(log)
+        self._reported_totals: dict[str, float] = {}
 
     def close(self) -> None:
         """Send the remaining lines, and close the socket."""
@@ -61,8 +63,8 @@ class Statsd:
     def count(self, name: str, number: float = 1, *, job: str = "") -> None:
         self._add(name, f"{number:g}|c", job)
 
-    def timing(self, name: str, ns: int, *, job: str = "") -> None:
-        self._add(name, f"{ns / 1e6:.3f}|ms", job)
+    def timing(self, name: str, duration: DurationNs, *, job: str = "") -> None:
+        self._add(name, f"{duration / 1e6:.3f}|ms", job)
 
     def gauge(self, name: str, value: float) -> None:
         text = f"{value:.12g}|g"
@@ -90,15 +92,15 @@ class Statsd:
                 name = sample.name.removeprefix("dkron_") + _suffix(sample.labels)
                 if family.type == "gauge":
                     self.gauge(name, sample.value)
-                elif grown := sample.value - self._counted.get(name, 0):
-                    self._counted[name] = sample.value
-                    self.count(name, grown)
+                elif increase := sample.value - self._reported_totals.get(name, 0):
+                    self._reported_totals[name] = sample.value
+                    self.count(name, increase)
 
     def _add(self, name: str, value: str, job: str, *, before: str = "") -> None:
         """Queue a value; `before` is another value of the metric that goes ahead of it in the same datagram."""
-        name = f"{PREFIX}.{name}".translate(_FLAT)
+        name = f"{PREFIX}.{name}".translate(_SANITIZE_TABLE)
         if self._tags is None:
-            name = f"{name}.{job.translate(_FLAT)}" if job else name
+            name = f"{name}.{job.translate(_SANITIZE_TABLE)}" if job else name
             line = f"{name}:{before}\n{name}:{value}" if before else f"{name}:{value}"
         else:
             tags = [*self._tags, f"job_name:{job}"] if job else self._tags
@@ -117,7 +119,7 @@ class Statsd:
         lines = self._lines
         self._lines = []
         self._size = 0
-        if lines and self._sender.waiting < _UNSENT:
+        if lines and self._sender.waiting < _MAX_QUEUED_DATAGRAMS:
             self._sender.start(self._transmit, "\n".join(lines).encode())
 
     def _transmit(self, datagram: bytes) -> None:
@@ -127,19 +129,19 @@ class Statsd:
                 self._sockets[family] = socket.socket(family, socket.SOCK_DGRAM)
             self._sockets[family].sendto(datagram, socket.MSG_DONTWAIT, address)
         except OSError as error:
-            if not self._failing:
-                log.warning("cannot send metrics to %s: %s", join_host_port(*self._address), error)
-            self._failing = True
+            self._failures.failed("cannot send metrics to %s: %s", join_host_port(*self._address), error)
         else:
-            self._failing = False
+            self._failures.succeeded()
 
 
 async def report(sinks: Iterable[Statsd], registry: CollectorRegistry) -> None:
     """Report the registry regularly, until cancelled."""
-    while True:
-        await asyncio.sleep(REPORT_INTERVAL)
+
+    def report_to_all() -> None:
         for sink in sinks:
             sink.report(registry)
+
+    await run_periodically(report_to_all, REPORT_INTERVAL, wait_first=True)
 
 
 def _suffix(labels: Mapping[str, str]) -> str:

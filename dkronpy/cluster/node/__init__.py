@@ -1,1 +1,1 @@
-"""The agent's part in running jobs: takes orders from the leader, gives them to the runner, and sends back results."""
+"""Runs jobs on a node: receives the leader's dispatches, hands them to the runner process, and returns the results."""

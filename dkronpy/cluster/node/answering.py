@@ -1,7 +1,8 @@
-"""Answers the leader's questions about the old schedulers on this machine.
+"""Handles the leader's requests to inspect or change another scheduler on this machine, such as cron, during a
+migration.
 
-Each question gets a process of its own, `dkronpy.features.migration.cutover`. So the agent neither loads the drivers
-nor waits for them, and can end their work at any time."""
+Each request runs in its own process, so the agent neither loads the migration code nor blocks on it, and can kill it at
+any time."""
 
 from __future__ import annotations
 
@@ -22,67 +23,68 @@ MODULE: Final = "dkronpy.features.migration.cutover"
 
 
 class Answering:
-    """`send` sends a message to the leader, and `may_change` returns whether that one is known to lead still."""
+    """`send` sends a message to the leader, and `has_lease` returns whether the leader is known to be still in
+    charge."""
 
     def __init__(
         self,
         send: Callable[[AnswerPart | NoAnswer], None],
         limits: Callable[[], Limits],
-        may_change: Callable[[], bool],
+        has_lease: Callable[[], bool],
     ) -> None:
         self._send = send
         self._limits = limits
-        self._may_change = may_change
+        self._has_lease = has_lease
         self._parts: dict[int, list[bytes]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        self._changing = asyncio.Lock()
-        """Lets the questions that change something run one at a time, in the order in which they came."""
-        self._complaint = ""
+        self._change_lock = asyncio.Lock()
+        """Lets the requests that change something run one at a time, in the order in which they came."""
+        self._last_stderr = ""
 
     def receive(self, part: QuestionPart) -> None:
-        """Take a part of a question, and begin to answer it after the last one."""
+        """Collect one part of a request, and start the worker after the last part."""
         self._parts.setdefault(part.number, []).append(part.data)
         if part.last:
-            question = b"".join(self._parts.pop(part.number))
-            task = asyncio.create_task(self._answer(part.number, question, changes=part.changes), name="a question")
+            request = b"".join(self._parts.pop(part.number))
+            task = asyncio.create_task(self._respond(part.number, request, changes=part.changes), name="a question")
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
     def drop(self) -> None:
-        """Forget all questions and kill their processes, because their session has ended."""
+        """Forget all requests and kill their processes, because their session has ended."""
         self._parts.clear()
         for task in self._tasks:
             if not task.cancelling():
                 task.cancel()
 
     async def close(self) -> None:
-        """Drop all questions, and wait until their processes are gone."""
+        """Cancel all requests, and wait until their processes are gone."""
         self.drop()
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    async def _answer(self, number: int, question: bytes, *, changes: bool) -> None:
+    async def _respond(self, number: int, request: bytes, *, changes: bool) -> None:
         try:
-            async with asyncio.timeout(ANSWERING), self._changing if changes else nullcontext():
+            async with asyncio.timeout(ANSWERING), self._change_lock if changes else nullcontext():
                 if reason := await asyncio.to_thread(refused_questions, self._limits()):
                     self._send(NoAnswer(number, reason, refused=True))
-                elif changes and not self._may_change():
+                elif changes and not self._has_lease():
                     self._send(NoAnswer(number, "the leader has not confirmed lately that it still leads"))
                 else:
-                    for data, last in pieces(await self._work(question)):
+                    for data, last in pieces(await self._run_worker(request)):
                         self._send(AnswerPart(number, data, last))
         except TimeoutError:
             self._send(NoAnswer(number, f"the old scheduler took more than {ANSWERING:g} s"))
         except OSError as error:
             self._send(NoAnswer(number, str(error)))
 
-    async def _work(self, question: bytes) -> bytes:
-        """Return what the process answers, and log its complaints. Raises OSError."""
-        process = await run_child(MODULE, given=question, stderr=asyncio.subprocess.PIPE)
-        if complaint := process.stderr.decode(errors="replace").strip():
-            level = logging.DEBUG if complaint == self._complaint else logging.ERROR
-            log.log(level, "while asking an old scheduler: %s", complaint)
-            self._complaint = complaint
+    async def _run_worker(self, request: bytes) -> bytes:
+        """Return the worker's standard output, and log its standard error. Raises OSError."""
+        process = await run_child(MODULE, given=request, stderr=asyncio.subprocess.PIPE)
+        if stderr := process.stderr.decode(errors="replace").strip():
+            level = logging.DEBUG if stderr == self._last_stderr else logging.ERROR
+            log.log(level, "while asking an old scheduler: %s", stderr)
+            self._last_stderr = stderr
         if process.returncode:
             raise ChildProcessError(f"its process ended with exit code {process.returncode}: see the node's log")
         return process.stdout

@@ -1,6 +1,7 @@
-"""Keeps an agent from taking orders from the leaders of two stores.
+"""Keeps an agent from accepting dispatches from the leaders of two different stores.
 
-Epochs only order the leaders of one store. The leaders of two stores would outbid each other forever."""
+An agent normally obeys the leader with the highest epoch, but each store counts its own epochs. The leaders of two
+stores would outbid each other forever."""
 
 from __future__ import annotations
 
@@ -16,28 +17,27 @@ log = logging.getLogger(__name__)
 
 
 class ClusterFence:
-    """Remembers in `file` whose orders the agent takes, and calls `changed` when that changes."""
+    """Remembers in `file` the store whose leader the agent obeys."""
 
-    def __init__(self, file: Path, members: Callable[[], Sequence[Member]], changed: Callable[[], None]) -> None:
+    def __init__(self, file: Path, members: Callable[[], Sequence[Member]], on_change: Callable[[], None]) -> None:
         self._file = file
         self._members = members
-        self._changed = changed
+        self._on_change = on_change
         self.obeyed: StoreId | None = None
 
     def load(self) -> None:
-        """Raises OSError."""
         if self._file.exists():
             self.obeyed = StoreId.parse(self._file.read_text(errors="replace"))
 
-    def admit(self, offered: StoreId) -> str | None:
+    def admit(self, leader_store: StoreId) -> str | None:
         """Obey the leader of this store from now on, or return why the agent does not."""
-        if reason := why_refuse(self.obeyed, offered, self._members()):
+        if reason := why_refuse(self.obeyed, leader_store, self._members()):
             return reason
-        if offered != self.obeyed:
-            self.obeyed = offered
-            self._changed()
+        if leader_store != self.obeyed:
+            self.obeyed = leader_store
+            self._on_change()
             try:
-                replace_file(self._file, f"{offered}\n")
+                replace_file(self._file, f"{leader_store}\n")
             except OSError as error:  # a full disk is no reason to refuse the right leader
                 log.warning("can't note this node's cluster in %s: %s", self._file, error.strerror)
         return None

@@ -7,19 +7,20 @@ from dataclasses import dataclass
 import msgspec
 
 from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Key
+from dkronpy.core.values.units import TimeNs
 
 
 @dataclass(slots=True)
 class ExecutionReport:
-    """An unacknowledged execution. Sizes and offsets are in bytes of its output."""
+    """An execution that is not yet fully stored in the history. Sizes and offsets are in bytes of its output."""
 
     size: int = 0
-    """How much output the spool has."""
+    """How much output the spool, the runner's buffer on disk, has."""
     sent: int = 0
     """How much output the leader was sent."""
     stored: int = 0
     """How much output the history has."""
-    started: int | None = None
+    started: TimeNs | None = None
     ended: Ended | None = None
     result_stored: bool = False
     """Whether the history has the result."""

@@ -1,35 +1,29 @@
-"""The RPC lane on which a server asks a node for its faults.
+"""Defines the RPC with which a server requests a node's faults, in order to raise alarms.
 
-Because it is a lane of its own, a node can answer without a session, a runner or room on its disk, and a node that
-can't be asked at all is noticed, too."""
+The RPC is separate from the leader's session, so that a node can answer without a session, a runner or free disk space,
+and so that an unreachable node is noticed too."""
 
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable
 from typing import Final
 
-from aiohttp import ClientError, WSServerHandshakeError, web
+from aiohttp import ClientError, WSServerHandshakeError
 
-from dkronpy.cluster.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
+from dkronpy.cluster.rpc.channel import ChannelError, Keys
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.util.plain_text import one_line
 
-log = logging.getLogger(__name__)
-
-
 PATH: Final = "/lanes/faults"
-KIND: Final = "faults"
+_ENDPOINT: Final = RpcEndpoint(PATH, request_type=None, response_type=dict[str, list[str]])
 WITHIN: Final = 5.0
-"""Seconds that a node has to answer."""
 MOST: Final = 5
-"""How many messages a node tells about one kind of fault."""
 LONGEST: Final = 500
-"""Characters of a message."""
 
 
 def in_short(faults: Faults) -> Faults:
@@ -44,27 +38,15 @@ def in_short(faults: Faults) -> Faults:
 
 def handler(name: str, keys: Keys, faults: Callable[[], Faults]) -> Handler:
     """Return the handler of `PATH` for the node with this name."""
-
-    async def serve(socket: web.WebSocketResponse) -> None:
-        try:
-            channel = await answer(socket, KIND, name, keys, None)
-            async with asyncio.timeout(WITHIN), one_by_one(channel) as requests:
-                async for _ in requests:
-                    channel.send(in_short(faults()))
-        except (ChannelError, OSError) as error:
-            log.debug("a connection about faults has ended: %s", error)
-
-    return websocket_handler(serve, max_msg_size=MAX_FRAME)
+    return _ENDPOINT.request_handler(name, keys, lambda _: in_short(faults()), timeout_seconds=WITHIN)
 
 
 async def ask(dialer: Dialer, name: str, keys: Keys, node: Member) -> Faults | None:
-    """Return a node's faults, or None if its release can't tell. `name` is this server. Raises ConnectionError."""
-    address, reply = node.tags["rpc_addr"], dict[str, list[str]]
+    """Return a node's faults, or None if its release lacks this RPC. `name` is this server. Raises ConnectionError."""
+    address = node.tags["rpc_addr"]
     try:
         async with asyncio.timeout(WITHIN):
-            return await dialer.ask(
-                node.name, address, PATH, None, kind=KIND, node=name, keys=keys, reply=reply, longest=MAX_FRAME
-            )
+            return await _ENDPOINT.call(dialer, name, keys, node.name, address)
     except (ChannelError, ClientError, OSError) as error:
         if isinstance(error, WSServerHandshakeError) and error.status == 404:
             return None

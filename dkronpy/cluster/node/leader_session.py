@@ -1,39 +1,34 @@
-"""The node's end of the network session: the handler on its RPC port to which leaders connect."""
+"""Accepts the leader's connection on a node's RPC port, and passes the session's messages to the `Node`."""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Callable
 
-from aiohttp import web
-
 from dkronpy.cluster.node.node import Node, StaleEpoch
 from dkronpy.cluster.rpc import tls
-from dkronpy.cluster.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, answer, converse
-from dkronpy.core.model.nodes.order import Attach, Stale, ToNode
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, converse
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.core.model.nodes.order import Attach, Stale, ToLeader, ToNode
 from dkronpy.core.model.nodes.store_id import StoreId
 
 log = logging.getLogger(__name__)
 
 PATH = "/lanes/work"
-KIND = "work"
 GATHER = 0.025
-"""Seconds that a busy node's reports may wait for others."""
+"""How long a busy node's messages may wait, so that they can be sent together."""
 HEARTBEAT = 4.0
 """Seconds between pings. The session ends when a ping isn't answered within half of that."""
 
 
 def handler(node: Node, keys: Keys, admit: Callable[[StoreId], str | None] = lambda _: None) -> tls.Handler:
     """Return the handler for `PATH`. `admit` returns why the node does not obey the leader of a store, or None."""
-
-    async def serve(socket: web.WebSocketResponse) -> None:
-        try:
-            channel: Channel[ToNode] = await answer(socket, KIND, node.name, keys, ToNode)
-            await _serve(node, channel, admit)
-        except (ChannelError, OSError) as error:
-            log.info("the session with a leader ended: %s", error)
-
-    return tls.websocket_handler(serve, max_msg_size=MAX_FRAME, heartbeat=HEARTBEAT)
+    return RpcEndpoint(PATH, ToNode, ToLeader | Stale, heartbeat_seconds=HEARTBEAT).channel_handler(
+        node.name,
+        keys,
+        lambda channel: _serve(node, channel, admit),
+        on_end=lambda error: log.info("the session with a leader ended: %s", error),
+    )
 
 
 async def _serve(node: Node, channel: Channel[ToNode], admit: Callable[[StoreId], str | None]) -> None:

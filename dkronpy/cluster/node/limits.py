@@ -1,5 +1,6 @@
-"""What this node refuses to run, whatever the servers order. It adds what only the node knows to
-`core/model/nodes/limits.py`."""
+"""Enforces a node's limits (`allow-su`, `allow-executors`, `allow-commands`), whatever the leader dispatches.
+
+`core/model/nodes/limits.py` has the rules. This module adds what only the node knows, such as its users and groups."""
 
 from __future__ import annotations
 
@@ -20,25 +21,26 @@ from dkronpy.runner.system.users import groups_of
 from dkronpy.util.threads import Threads
 
 
-def refusal(order: Order, limits: Limits) -> str:
-    """Return why the limits forbid the order; "" if they don't. Looks up users, which may take long."""
-    if reason := limits.executor_refusal(order.executor):
+def refusal(dispatch: Order, limits: Limits) -> str:
+    """Return why the limits forbid the dispatch, or an empty string. This looks up users, which may block."""
+    if reason := limits.executor_refusal(dispatch.executor):
         return reason
     try:
-        config = parse_config(order.executor, order.config)
+        config = parse_config(dispatch.executor, dispatch.config)
     except ConfigError:
         return ""  # the runner says what is wrong, and starts nothing
     if not isinstance(config, ShellConfig):
         return ""
-    if limits.users is not None and (reason := _refused_user(config, limits)):
+    if limits.users is not None and (reason := _why_user_forbidden(config, limits)):
         return reason
-    return "" if limits.commands is None else _refused_command(order, config, limits)
+    return "" if limits.commands is None else _why_command_forbidden(dispatch, config, limits)
 
 
-async def verdict(order: Order, limits: Limits) -> str:
-    """Return the `refusal`. A user whose look-up hangs only holds up the orders for that user."""
+async def verdict(dispatch: Order, limits: Limits) -> str:
+    """Run `why_forbidden` in a thread. Each user has their own threads, so a hanging look-up only delays that user's
+    runs."""
     try:
-        return await _thread_for(order.executor, order.config.get("su", "")).run(refusal, order, limits)
+        return await _thread_for(dispatch.executor, dispatch.config.get("su", "")).run(refusal, dispatch, limits)
     except OSError as error:
         return f"limits can't be checked: {error.strerror}"
 
@@ -49,53 +51,54 @@ def _thread_for(_executor: str, _user: str) -> Threads:
 
 
 def refused_questions(limits: Limits) -> str:
-    """Return why the limits forbid questions about old schedulers; "" if they don't. Looks up users.
+    """Return why the limits forbid migration requests, or an empty string. This looks up users, which may block.
 
-    The answers come from files and programs that a server names. So it may only ask if it could as well run any command
-    as the agent's user."""
+    Such a request reads files and runs programs that the leader names. So it is only allowed if the leader could run
+    any command as the agent's user anyway."""
     if limits.commands is not None:
         return "allow-commands limits what may run"
     return refusal(Order("", 0, 1, "", "shell", {"command": "true"}), limits)
 
 
-def _refused_user(config: ShellConfig, limits: Limits) -> str:
-    own = os.geteuid()
-    user = config.user or str(own)
+def _why_user_forbidden(config: ShellConfig, limits: Limits) -> str:
+    own_uid = os.geteuid()
+    user = config.user or str(own_uid)
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
     except (KeyError, OverflowError):  # a container's own user may have no entry
-        entry, uid, name = None, (own if user == str(own) else None), user
+        entry, uid, name = None, (own_uid if user == str(own_uid) else None), user
     else:
         uid, name = entry.pw_uid, entry.pw_name
-    if reason := limits.user_refusal(name, own=uid == own):
+    if reason := limits.user_refusal(name, own=uid == own_uid):
         return reason
-    if config.group and _group(config.group) not in (groups_of(name, entry.pw_gid) if entry else [os.getegid()]):
+    if config.group and _group_id(config.group) not in (groups_of(name, entry.pw_gid) if entry else [os.getegid()]):
         return f"allow-su does not let {name} have the group {config.group}, of which it is no member"
     return ""
 
 
-def _group(name: str) -> int | None:
+def _group_id(name: str) -> int | None:
     try:
         return int(name) if name.isdecimal() else grp.getgrnam(name).gr_gid
     except KeyError:
         return None
 
 
-def _refused_command(order: Order, config: ShellConfig, limits: Limits) -> str:
-    argv = arguments(config, order)
+def _why_command_forbidden(dispatch: Order, config: ShellConfig, limits: Limits) -> str:
+    argv = arguments(config, dispatch)
     if reason := limits.command_refusal(argv):
         return reason
-    variables = list(_variables(order, config))
-    left = [
+    variables = list(_variables(dispatch, config))
+    forbidden_by_entry = [
         [name for name, value in variables if not entry.lets_set(name, value)] for entry in limits.entries_for(argv)
     ]
-    fewest = min(left, key=len)
+    # Several entries may allow the command. One that also allows all of the variables is enough.
+    fewest = min(forbidden_by_entry, key=len)
     return f"allow-commands does not let this command have {', '.join(fewest)}" if fewest else ""
 
 
-def _variables(order: Order, config: ShellConfig) -> Iterator[tuple[str, str]]:
+def _variables(dispatch: Order, config: ShellConfig) -> Iterator[tuple[str, str]]:
     """Yield the variables that users have set. PWD is the working directory, in which many programs read files."""
-    for name, value in given(config, order).items():
+    for name, value in given(config, dispatch).items():
         if name not in AUTOMATIC:
             yield name, os.path.normpath(value) if name == "PWD" else value
     if config.cwd:

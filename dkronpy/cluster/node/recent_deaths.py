@@ -1,11 +1,11 @@
-"""The recent deaths of a node's runners, for its health checks."""
+"""Tracks how often the runner, the process that starts a node's jobs, has died recently. Health checks report this."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Final
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import MINUTE, TimeNs
 
 REMEMBERED_MINUTES: Final = 10
 UNHEALTHY_FROM: Final = 3
@@ -13,11 +13,9 @@ UNHEALTHY_FROM: Final = 3
 
 
 class RecentDeaths:
-    """`monotonic` returns the time in ns."""
-
-    def __init__(self, monotonic: Callable[[], int]) -> None:
+    def __init__(self, monotonic: Callable[[], TimeNs]) -> None:
         self._monotonic = monotonic
-        self._times: list[int] = []
+        self._times: list[TimeNs] = []
         self._cause = ""
 
     def add(self, cause: str) -> None:
@@ -32,8 +30,8 @@ class RecentDeaths:
         """Describe the recent deaths if there are so many that the node is unhealthy."""
         return [self._message("keeps dying")] if len(self._recent()) >= UNHEALTHY_FROM else []
 
-    def _recent(self) -> list[int]:
-        since = self._monotonic() - REMEMBERED_MINUTES * 60 * SECOND
+    def _recent(self) -> list[TimeNs]:
+        since = self._monotonic() - REMEMBERED_MINUTES * MINUTE
         return [time for time in self._times if time > since]
 
     def _message(self, verb: str) -> str:

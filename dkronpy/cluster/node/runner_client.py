@@ -1,4 +1,6 @@
-"""The agent's connections to its runners."""
+"""Starts and talks to a node's runners. A runner is a separate process that starts jobs and outlives the agent.
+
+Runners keep results and output in the spool directory until the agent acknowledges them."""
 
 from __future__ import annotations
 
@@ -20,12 +22,12 @@ from dkronpy.runner.spool import output_directory, read_output, spool_name
 from dkronpy.runner.system.rights import passed_on
 from dkronpy.runner.system.watch import ProcessWatch
 
-_ATTEMPTS: Final = 20
-_RETRY: Final = 0.1  # seconds
+_MAX_CONNECT_ATTEMPTS: Final = 20
+_RETRY_DELAY_SECONDS: Final = 0.1
 ENDED_WITHIN = 2.0
-"""Seconds from the end of a dead runner's connection to the end of its process."""
+"""How long to wait for a runner's process to end after its connection has closed."""
 REAPED_WITHIN = 0.25
-"""Seconds to wait for its exit code after that. The next runner waits meanwhile."""
+"""How long to wait for the exit code after that. This delays the start of the next runner."""
 
 
 class RunnerClient:
@@ -69,7 +71,7 @@ class RunnerClient:
         cls, spool_dir: Path, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]
     ) -> RunnerClient:
         """Start a runner, and connect to it and to the runners of earlier agents. Raises: RunnerError."""
-        for _ in range(_ATTEMPTS):
+        for _ in range(_MAX_CONNECT_ATTEMPTS):
             names = await asyncio.to_thread(_start_runner, spool_dir)
             runners: list[Connection] = []
             try:
@@ -78,25 +80,25 @@ class RunnerClient:
             except OSError:  # a runner has just ended; the next one that starts takes over from it
                 for runner in runners:
                     runner.close()
-                await asyncio.sleep(_RETRY)
+                await asyncio.sleep(_RETRY_DELAY_SECONDS)
             else:
                 return cls(spool_dir, runners[0], runners[1:], on_event, on_lost)
         raise RunnerError(f"the runners of {spool_dir} keep disconnecting: see {spool_dir / 'runner.log'}")
 
-    async def start(self, orders: Sequence[Order]) -> dict[Key, str]:
-        """Start these executions. Returns once the orders are durable, with the rejected ones and the reason.
+    async def start(self, dispatches: Sequence[Order]) -> dict[Key, str]:
+        """Start executions. Once the dispatches are on disk, return the reason for each one that was rejected.
 
-        Raises: ConnectionError if the runner is gone, and then it is unknown which orders it accepted; ValueError if
-        they are too large for a message.
-        """
-        rejected = await self._own.start(orders)
+        Raises ValueError if the dispatches are too large for a message. After ConnectionError, it is unknown which of
+        them the runner has accepted."""
+        rejected = await self._own.start(dispatches)
         if TOLD_TO_END in rejected.values():
-            self._lose()
+            self._disconnect_all()
             raise ConnectionResetError(TOLD_TO_END)
         return rejected
 
     async def kill(self, key: Key, *, force: bool = False) -> bool:
-        """End an execution, with `force` without its grace. Returns whether it was running. Raises: ConnectionError."""
+        """End an execution, and return whether it was running. `force` skips the grace period. Raises
+        ConnectionError."""
         runner = next((runner for runner, keys in self._earlier.items() if key in keys), self._own)
         return await runner.kill(key, force=force)
 
@@ -105,14 +107,14 @@ class RunnerClient:
 
         Raises: ConnectionError.
         """
-        left = set(keys)
+        remaining = set(keys)
         for runner, known in list(self._earlier.items()):
-            if theirs := left & known:
-                left -= theirs
+            if theirs := remaining & known:
+                remaining -= theirs
                 known -= theirs
                 with suppress(ConnectionError):  # the runner that takes over reports these again
                     await runner.ack(list(theirs))
-        await self._own.ack(list(left))
+        await self._own.ack(list(remaining))
 
     def read(self, key: Key, offset: int, limit: int) -> tuple[int, bytes]:
         """Read at most `limit` bytes of an execution's output from `offset`, see `read_output`.
@@ -122,8 +124,8 @@ class RunnerClient:
         return read_output(output_directory(self._spool_dir, spool_name(key)), offset, limit)
 
     async def cause_of_death(self) -> str:
-        """After `on_lost`, find out why the runner died, and leave that for the next one. Returns "" if it has not
-        died: it was told to end, or has only disconnected."""
+        """After `on_lost`, return why the runner died, and save that for the next runner. Return an empty string if the
+        runner was asked to end or has only disconnected."""
         runner = self._disconnected
         if runner is None or not os.path.exists(runner.slot.socket):  # noqa: ASYNC240
             return ""
@@ -145,20 +147,20 @@ class RunnerClient:
     async def close(self) -> None:
         """Disconnect. The runners and their executions continue."""
         self._on_lost = _ignore
-        self._lose()
+        self._disconnect_all()
         while self._watches:
             self._watches.popitem()[1].close()
 
     def _listen(self) -> None:
-        self._own.listen(self._on_event, lambda: self._lose(self._own))
+        self._own.listen(self._on_event, lambda: self._disconnect_all(self._own))
         for runner in list(self._earlier):
-            runner.listen(self._on_event, lambda runner=runner: self._earlier_gone(runner))
+            runner.listen(self._on_event, lambda runner=runner: self._on_earlier_runner_gone(runner))
 
-    def _earlier_gone(self, runner: Connection) -> None:
+    def _on_earlier_runner_gone(self, runner: Connection) -> None:
         if self._earlier.pop(runner):
-            self._lose(runner)
+            self._disconnect_all(runner)
 
-    def _lose(self, disconnected: Connection | None = None) -> None:
+    def _disconnect_all(self, disconnected: Connection | None = None) -> None:
         self._disconnected = self._disconnected or disconnected
         on_lost, self._on_lost = self._on_lost, _ignore
         for runner in (self._own, *self._earlier):
@@ -167,14 +169,10 @@ class RunnerClient:
 
 
 def _start_runner(spool: Path) -> list[str]:
-    """Start a runner in the background, and wait until it serves. It gets our user, rights, limits and environment.
-
-    Returns the name of its slot, followed by the slots of earlier runners that still have executions.
-
-    Raises: RunnerError.
-    """
+    """Start a runner with this process's user, limits and environment, and wait until it is ready. Return the name of
+    its slot in the spool, followed by the slots of earlier runners that still have executions. Raises RunnerError."""
     with passed_on():
-        done = subprocess.run(
+        process = subprocess.run(
             module_command("dkronpy.runner", "--spool", str(spool.absolute())),
             cwd=ROOT,
             env=inherited(os.environ),
@@ -183,11 +181,11 @@ def _start_runner(spool: Path) -> list[str]:
             start_new_session=True,
             check=False,
         )
-    if done.returncode:
-        last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]  # without a traceback
-        raise RunnerError(last_line or describe_exit(done.returncode))
-    return done.stdout.decode().split()
+    if process.returncode:
+        last_line = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]  # without a traceback
+        raise RunnerError(last_line or describe_exit(process.returncode))
+    return process.stdout.decode().split()
 
 
 def _ignore() -> None:
-    """The agent has disconnected, or knows already that a runner is gone."""
+    """Do nothing. This replaces `on_lost` once the agent has disconnected or has been notified."""

@@ -1,10 +1,10 @@
-"""The embedded store and its history on several servers: one server keeps them in SQLite, and more run an etcd.
+"""Replicates the embedded store and the history. A single server uses SQLite, and several servers run an etcd.
 
-`server.py` takes a server through its roles. On a new one, `survey.py` asks each server that gossip knows about its
-store, and `rules.py` picks the one that `joining.py` asks for a seat. If that one is alone, `growth.py` starts etcd,
-and `store.py` moves the records there. All other parts keep the same `Store`, the mirror keeps its records, and the
-leader keeps its term. `roster.py` adds the new server as a learner, and later gives it a vote. From then on,
-`member.py` keeps its etcd running, and `upkeep.py` maintains it. `consistency.py` compares its records with those of
-the others, and `advice.py` words what operators are told.
+`server.py` drives the whole package. A new server requests the status of every server that gossip knows (`survey.py`),
+picks one (`rules.py`), and asks it for membership (`joining.py`). If the picked server is still alone, it starts etcd
+(`growth.py`) and copies its records there (`store.py`), without interrupting the leader. It adds the new server as a
+learner, which is a member without a vote, and promotes it later (`roster.py`). From then on, each server supervises its
+etcd (`member.py`), maintains it (`upkeep.py`), and compares its records with its peers' (`consistency.py`). `advice.py`
+writes the messages for operators.
 
 The log of a replicated history is outside the keyspace, under `/history/` (`history/log.py`)."""

@@ -1,7 +1,7 @@
-"""Notices when this member's etcd is behind the others, has other records than they have, or can't vote with them.
+"""Detects that this server's etcd has stalled, has diverged from its peers, or can't elect a leader with them.
 
-Raft trusts that no member forgets what it has confirmed. After disks have gone back in time, members can agree on the
-length of their log but not on its content, and etcd does not notice."""
+Raft assumes that no member forgets what it has acknowledged. After disks were restored from older copies, members can
+agree on the length of their log but not on its content, and etcd does not notice. `member.py` runs these checks."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from dkronpy.cluster.replication.survey import LOOKING, Compare, Fingerprint
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Unavailable
 from dkronpy.util.net.sockets import why_unreachable
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -24,45 +25,44 @@ STUCK_SECONDS: Final = 15.0
 """How long a member with a small store may make no progress."""
 DEADLOCK_SECONDS: Final = 20.0
 """How long members with a small store may take to elect a leader."""
-_LONGEST_STEP: Final = 3 * TICK
-"""The most seconds that count between two checks. A machine that was frozen could not make progress meanwhile."""
+_MAX_COUNTED_GAP_SECONDS: Final = 3 * TICK
+"""A longer gap between two checks means that the machine was frozen, and could not make progress."""
 
 
-async def fingerprint(here: Situation, revision: int) -> str:
-    """Return what identifies this member's records at a revision. Raises Unavailable.
+async def fingerprint(context: Situation, revision: int) -> str:
+    """Return a digest that identifies this member's records at a revision. Raises StoreError.
 
-    Two records are enough: the epoch has the time of its claim, and the lease is written every second, so its revision
-    shifts with every commit that only some members have."""
-    keys = Keys(here.settings.keyspace)
-    return await here.etcd.client.fingerprint([keys.epoch(), keys.lease()], revision)
+    Two records of the scheduling leader are enough. The epoch record has the time of the leader's claim. The lease is
+    written every second, so its revision shifts with every commit that only some members have."""
+    keys = Keys(context.settings.keyspace)
+    return await context.etcd.client.fingerprint([keys.epoch(), keys.lease()], revision)
 
 
-async def compare(here: Situation) -> None:
-    """Update `differs` and `caught_up`. Raises Unavailable."""
-    differing = await _differing(here)
+async def compare(context: Situation) -> None:
+    """Record in the context which peers have different records, and when this member was last up to date."""
+    differing = await _find_differing_peers(context)
     if differing:  # a slow member may have compacted the revision before it was asked
-        differing &= await _differing(here)
-    here.differs = tuple(sorted(differing))
+        differing &= await _find_differing_peers(context)
+    context.differs = tuple(sorted(differing))
 
 
-async def keep_comparing(here: Situation) -> None:
-    """Compare regularly, until cancelled."""
-    while True:
-        await asyncio.sleep(rules.COMPARISON_SECONDS)
+async def keep_comparing(context: Situation) -> None:
+    async def attempt() -> None:
         try:
-            if here.quorum:
-                await compare(here)
-        except Unavailable as error:  # the growing lag reports it
+            await compare(context)
+        except Unavailable as error:  # The member's lag grows meanwhile, which the health check reports.
             log.debug("can't compare etcd with the other members: %s", error)
 
+    await run_periodically(attempt, rules.COMPARISON_SECONDS, wait_first=True, only_if=lambda: context.quorum)
 
-async def _differing(here: Situation) -> set[str]:
-    begun = time.monotonic()
-    revision = await here.etcd.client.agreed_revision()
-    here.caught_up = begun
-    own = await fingerprint(here, revision)
-    names = [fellow.name for fellow in here.fellows if fellow.quorum]
-    replies = await asyncio.gather(*(here.survey.ask(name, Compare(revision), LOOKING) for name in names))
+
+async def _find_differing_peers(context: Situation) -> set[str]:
+    started_at = time.monotonic()
+    revision = await context.etcd.client.agreed_revision()
+    context.caught_up = started_at
+    own = await fingerprint(context, revision)
+    names = [peer.name for peer in context.fellows if peer.quorum]
+    replies = await asyncio.gather(*(context.survey.ask(name, Compare(revision), LOOKING) for name in names))
     digests = {name: reply.digest for name, reply in zip(names, replies, strict=True) if isinstance(reply, Fingerprint)}
     return {name for name, digest in digests.items() if digest != own}
 
@@ -72,12 +72,12 @@ class _Stopwatch:
 
     def __init__(self) -> None:
         self._seconds = 0.0
-        self._checked = time.monotonic()
+        self._checked_at = time.monotonic()
 
     def count(self, *, holds: bool) -> float:
         now = time.monotonic()
-        self._seconds = self._seconds + min(now - self._checked, _LONGEST_STEP) if holds else 0.0
-        self._checked = now
+        self._seconds = self._seconds + min(now - self._checked_at, _MAX_COUNTED_GAP_SECONDS) if holds else 0.0
+        self._checked_at = now
         return self._seconds
 
     def reset(self) -> None:
@@ -85,60 +85,66 @@ class _Stopwatch:
 
 
 class Standstill:
-    """Notices an etcd that will never follow the others again.
+    """Detects an etcd that will never follow its peers again.
 
-    If the majority's disks have gone back in time, this member has committed entries that they lack. It rejects theirs
-    for good, and etcd reports nothing: it does not even answer, so its records can't be compared."""
+    If the disks of a quorum were restored from older copies, this member has committed entries that the quorum lacks.
+    It then rejects the quorum's entries forever. It reports no error and answers no reads, so its records can't be
+    compared."""
 
-    def __init__(self, situation: Situation) -> None:
-        self._here = situation
+    def __init__(self, context: Situation) -> None:
+        self._context = context
         self._revision: int | None = None
         self._stopwatch = _Stopwatch()
 
     async def why_stuck(self) -> str | None:
-        """Return why this member has to copy the records of the others, or None. Call it after each survey.
+        """Return why this member has to copy its peers' records, or None. Call this after each probe of the peers.
         Raises OSError."""
-        here = self._here
-        revision = None if here.state is None else here.state.revision
-        behind = here.etcd.process.running and rules.is_left_behind(here.me, here.survey.others, here.membership)
+        context = self._context
+        revision = None if context.state is None else context.state.revision
+        behind = context.etcd.process.running and rules.is_left_behind(
+            context.me, context.survey.others, context.membership
+        )
         seconds = self._stopwatch.count(holds=behind and revision == self._revision)
         self._revision = revision
-        working = {fellow.url: fellow.etcd.size for fellow in here.fellows if fellow.etcd is not None and fellow.quorum}
-        if seconds < STUCK_SECONDS + max(working.values(), default=0) / LOADED_PER_SECOND:
+        size_by_url = {peer.url: peer.etcd.size for peer in context.fellows if peer.etcd is not None and peer.quorum}
+        # A member's revision also stands still while it receives a snapshot, which takes longer for a large store.
+        if seconds < STUCK_SECONDS + max(size_by_url.values(), default=0) / LOADED_PER_SECOND:
             return None
-        if here.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, working))):
+        if context.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, size_by_url))):
             self._stopwatch.reset()  # a new copy would not help
             return None
         return "its etcd reaches the others but does not follow them, probably because a disk has gone back in time"
 
 
 class Deadlock:
-    """Notices members that are a majority and reach each other, but will never elect a leader.
+    """Detects members that form a quorum and reach each other, but will never elect a leader.
 
-    etcd only talks to the members that its own log names, at the addresses that are recorded there, and only a leader
-    can correct these. After moves, or with a disk from before a change of members, too few may be connected."""
+    etcd only talks to the members and addresses that its own log lists, and only a leader can correct that list. After
+    address changes, or with a disk from before a membership change, too few members may be connected."""
 
-    def __init__(self, situation: Situation) -> None:
-        self._here = situation
-        self._electors: set[tuple[str, int]] = set()
+    def __init__(self, context: Situation) -> None:
+        self._context = context
+        self._voter_processes: set[tuple[str, int]] = set()
         self._stopwatch = _Stopwatch()
 
     async def check(self) -> None:
-        """Update `deadlocked`. Call it after each survey. Raises OSError."""
-        here = self._here
-        leaderless = here.etcd.process.running and not any(member.quorum for member in here.members)
-        electors = advice.electors(here.view()) if leaderless else []
-        processes = {(elector.name, elector.started) for elector in electors}
-        seconds = self._stopwatch.count(holds=bool(processes) and processes == self._electors)
-        self._electors = processes
-        if not electors or seconds < DEADLOCK_SECONDS + self._seconds_to_load():
-            here.deadlocked = False
-        elif not here.deadlocked:
-            if any(await asyncio.gather(*(why_unreachable(elector.url) for elector in electors))):
-                self._stopwatch.reset()  # a closed port explains it
+        """Record in the context whether the election is deadlocked. Call this after each probe of the peers. Raises
+        OSError."""
+        context = self._context
+        leaderless = context.etcd.process.running and not any(member.quorum for member in context.members)
+        voters = advice.electors(context.view()) if leaderless else []
+        # A restarted server needs time to load its data, so every restart resets the stopwatch.
+        processes = {(voter.name, voter.started) for voter in voters}
+        seconds = self._stopwatch.count(holds=bool(processes) and processes == self._voter_processes)
+        self._voter_processes = processes
+        if not voters or seconds < DEADLOCK_SECONDS + self._seconds_to_load():
+            context.deadlocked = False
+        elif not context.deadlocked:
+            if any(await asyncio.gather(*(why_unreachable(voter.url) for voter in voters))):
+                self._stopwatch.reset()  # A closed port explains why there is no leader.
             else:
-                here.deadlocked = True
+                context.deadlocked = True
 
     def _seconds_to_load(self) -> float:
-        file = self._here.directory.etcd_file
+        file = self._context.directory.etcd_file
         return file.stat().st_size / LOADED_PER_SECOND if file.exists() else 0.0

@@ -1,5 +1,7 @@
-"""The socket through which `dkron cluster recover` reaches the server on its machine. A server without a majority may
-have no API, and can't check tokens. Whoever can enter the data directory may ask."""
+"""Implements the Unix socket through which `dkron cluster recover` reaches the server on the same machine.
+
+A server without a quorum may have no API and can't check tokens, so access to the data directory is the
+authorization."""
 
 from __future__ import annotations
 
@@ -13,44 +15,49 @@ import msgspec
 
 from dkronpy.cluster.replication.files import DataDirectory, ReplicationError
 from dkronpy.cluster.replication.rules import Progress
+from dkronpy.core.values.units import TimeNs
 
 log = logging.getLogger(__name__)
 
-_SOCKET: Final = "control"
-_MESSAGE_BYTES: Final = 1 << 16
+_SOCKET_NAME: Final = "control"
+_MAX_MESSAGE_BYTES: Final = 1 << 16
 
 
 class Recover(msgspec.Struct, frozen=True):
-    """Asks the server to continue alone. It must have no field `snapshot`: a server of 0.3.0 that is still running
-    would take a dry run for the real thing."""
+    """Asks the server to continue the cluster alone.
+
+    Never add a field named `snapshot`. A server of release 0.3.0 would then accept the request, and ignore
+    `dry_run`."""
 
     dry_run: bool
     file: str | None = None
-    """The snapshot to go back to."""
+    """The path of the snapshot to restore, or None to use the server's own data."""
     paused: bool = False
     force: bool = False
 
 
 class Survivor(msgspec.Struct, frozen=True):
-    """A server of the cluster. `progress` is None if it does not answer or has no data."""
+    """How recent one server's data is. `progress` is None if the server does not answer or has no data."""
 
     name: str
     progress: Progress | None
 
 
 class RecoveryPlan(msgspec.Struct, frozen=True):
-    """What a recovery on the server `name` does. `decided` is the time (ns) up to which its source has the leader's
-    decisions. `fires` counts the later fires that start at once, `jobs` their jobs, and `named` has some of these."""
+    """The effects of a recovery on the server `name`."""
 
     name: str
     servers: tuple[Survivor, ...]
-    decided: int
+    decided: TimeNs
+    """The time up to which the recovered data has the leader's scheduling decisions."""
     fires: int
+    """The number of scheduled runs after `decided` that would start at once."""
     jobs: int
+    """The number of jobs that these runs belong to. `named` lists the first few."""
     named: tuple[str, ...]
 
 
-class _Reply(msgspec.Struct, frozen=True):
+class _RecoveryResponse(msgspec.Struct, frozen=True):
     plan: RecoveryPlan | None = None
     error: str = ""
 
@@ -59,20 +66,20 @@ async def serve(directory: DataDirectory, recover: Callable[[Recover], Awaitable
     """Answer one request after the other, until cancelled. `recover` raises ReplicationError."""
     loop = asyncio.get_running_loop()
     directory.etcd.mkdir(mode=0o700, exist_ok=True)
-    (directory.etcd / _SOCKET).unlink(missing_ok=True)
+    (directory.etcd / _SOCKET_NAME).unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK) as listener:
-        listener.bind(directory.short_path(_SOCKET))
-        (directory.etcd / _SOCKET).chmod(0o600)
+        listener.bind(directory.short_path(_SOCKET_NAME))
+        (directory.etcd / _SOCKET_NAME).chmod(0o600)
         listener.listen()
         while True:
             connection, _ = await loop.sock_accept(listener)
             with connection:
                 try:
-                    request = msgspec.json.decode(await loop.sock_recv(connection, _MESSAGE_BYTES), type=Recover)
+                    request = msgspec.json.decode(await loop.sock_recv(connection, _MAX_MESSAGE_BYTES), type=Recover)
                     try:
-                        reply = _Reply(await recover(request))
+                        reply = _RecoveryResponse(await recover(request))
                     except ReplicationError as error:
-                        reply = _Reply(error=str(error))
+                        reply = _RecoveryResponse(error=str(error))
                     await loop.sock_sendall(connection, msgspec.json.encode(reply))
                 except (ConnectionError, msgspec.DecodeError) as error:
                     log.info("a request to recover was interrupted: %s", error)
@@ -82,9 +89,9 @@ def ask_to_recover(directory: DataDirectory, request: Recover) -> RecoveryPlan:
     """Wait until the server of this directory has carried out the request. Raises ReplicationError."""
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as connection:
-            connection.connect(directory.short_path(_SOCKET))
+            connection.connect(directory.short_path(_SOCKET_NAME))
             connection.send(msgspec.json.encode(request))
-            answer = connection.recv(_MESSAGE_BYTES)
+            response_bytes = connection.recv(_MAX_MESSAGE_BYTES)
     except PermissionError as error:
         raise ReplicationError(f"can't enter {directory.path}: run this as the server's user") from error
     except OSError as error:
@@ -92,11 +99,11 @@ def ask_to_recover(directory: DataDirectory, request: Recover) -> RecoveryPlan:
             f"no server of a cluster runs in {directory.path}: set --data-dir, or start the server first; it waits for "
             "the others until you recover"
         ) from error
-    if not answer:
+    if not response_bytes:
         raise ReplicationError(
             "the server has stopped meanwhile, or still runs an older release: see its log, restart it, and try again"
         )
-    reply = msgspec.json.decode(answer, type=_Reply)
+    reply = msgspec.json.decode(response_bytes, type=_RecoveryResponse)
     if reply.plan is None:
         raise ReplicationError(reply.error)
     return reply.plan

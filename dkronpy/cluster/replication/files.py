@@ -1,4 +1,4 @@
-"""What a server keeps in its data directory about the cluster that it belongs to."""
+"""Manages the files in a server's data directory: its store, etcd's data, snapshots and its cluster membership."""
 
 from __future__ import annotations
 
@@ -15,33 +15,31 @@ from urllib.parse import quote
 import msgspec
 
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.runner.spool import replace_file, sync_directory
 from dkronpy.storage.store.embedded.file import has_moved, mark_as_moved
 
 SOCKET: Final = "client:0"
-"""The name of etcd's socket. etcd wants the form of a host and a port."""
+"""etcd requires the form HOST:PORT even for the name of a Unix socket."""
 KEPT: Final = 12
-"""The number of snapshots."""
-_LONGEST_ADDRESS: Final = 107
-"""Bytes in the path of a Unix socket."""
+_MAX_SOCKET_PATH_BYTES: Final = 107
 
 
 class ReplicationError(Exception):
-    """This server can't do its part. The message says how to fix it."""
+    """This server can't take part in the replicated store. The message says how to fix that."""
 
 
 class Stage(StrEnum):
     """Where a server keeps the cluster's records."""
 
     NEW = "new"
-    """Nowhere yet: it waits for other servers, or joins them."""
+    """The server has no store yet. It waits for other servers, or is joining them."""
     ALONE = "alone"
-    """In SQLite."""
+    """The server is the only one, and uses SQLite."""
     MEMBER = "member"
-    """In the etcd that the servers run."""
+    """The server is a member of the etcd cluster that the servers run themselves."""
     OUTSIDE = "outside"
-    """In a store that others run."""
+    """The server uses an external store (`--backend`)."""
 
 
 class Seat(msgspec.Struct, frozen=True):
@@ -54,19 +52,19 @@ class Seat(msgspec.Struct, frozen=True):
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """The content of `cluster.json`."""
+    """The content of `cluster.json`: which cluster this server belongs to, and what it last knew about the members."""
 
     stage: Stage = Stage.NEW
     cluster: str = ""
     """A random id of the cluster. A server that has never had a store has none."""
     generation: int = 0
-    """Counts the cluster's recoveries. What servers of an earlier generation have is obsolete."""
+    """The number of times that `dkron cluster recover` was run. Data of an earlier generation is obsolete."""
     era: str = ""
     """A random id of the etcd cluster."""
     seat: int = 0
-    """This server's id in etcd."""
+    """This server's member id in etcd."""
     settled: bool = False
-    """False while this server joins or steps out. If it has a seat no longer, it then asks for a new one."""
+    """False while this server joins or leaves etcd. If it finds itself removed in that state, it may join again."""
     seats: tuple[Seat, ...] = ()
     """etcd's members, as last seen."""
     addresses: dict[str, str] = msgspec.field(default_factory=dict[str, str])
@@ -76,7 +74,7 @@ class Membership(msgspec.Struct, frozen=True):
     proven: str = ""
     """The version of etcd that has last worked with this member's data."""
     address: str = ""
-    """This server's RPC address when it last ran. A copy of its disk looks there for the original."""
+    """This server's RPC address when it last ran. A server on a cloned disk checks whether the original runs there."""
     newest: int = 0
     """The highest generation that another node of the cluster has announced."""
 
@@ -86,7 +84,7 @@ class Membership(msgspec.Struct, frozen=True):
 
     @property
     def voters(self) -> list[str]:
-        return sorted(seat.name for seat in self.seats if seat.voter)
+        return sorted(member.name for member in self.seats if member.voter)
 
     def unseated(self) -> Membership:
         """Return the membership of a server that has to join this cluster again."""
@@ -122,17 +120,17 @@ class DataDirectory:
         self.kept_etcd = self.etcd / "bin" / "etcd"
         """A copy of the program that has last worked here."""
         self.snapshots = path / "snapshots"
-        self._membership = path / "cluster.json"
+        self._membership_file = path / "cluster.json"
 
     def membership(self) -> Membership:
-        """Return what the files allow this server to be. Raises ReplicationError."""
+        """Read `cluster.json`, and correct its stage to match the data that is on disk. Raises ReplicationError."""
         try:
-            saved = msgspec.json.decode(self._membership.read_bytes(), type=Membership)
+            saved = msgspec.json.decode(self._membership_file.read_bytes(), type=Membership)
         except FileNotFoundError:
             saved = Membership()
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise ReplicationError(
-                f"{self._membership} is damaged ({error}): restore it from a backup, or start with an empty data "
+                f"{self._membership_file} is damaged ({error}): restore it from a backup, or start with an empty data "
                 "directory to join the other servers again"
             ) from error
         if saved.stage is Stage.MEMBER:
@@ -142,7 +140,7 @@ class DataDirectory:
         return saved if saved.stage is Stage.NEW else Membership()
 
     def save(self, membership: Membership) -> None:
-        replace_file(self._membership, msgspec.json.format(msgspec.json.encode(membership)).decode() + "\n")
+        replace_file(self._membership_file, msgspec.json.format(msgspec.json.encode(membership)).decode() + "\n")
 
     @cached_property
     def etcd_address(self) -> str:
@@ -150,23 +148,24 @@ class DataDirectory:
         return f"unix:{quote(self.short_path(SOCKET), safe='/:')}"
 
     def short_path(self, name: str) -> str:
-        """Return the path of a socket in etcd's directory. A long one goes through a descriptor, which stays open."""
+        """Return the path of a socket in etcd's directory. If the path is too long for a Unix socket, return an alias
+        below /proc/self/fd."""
         path = (self.etcd / name).absolute()
-        return str(path) if len(bytes(path)) <= _LONGEST_ADDRESS else f"/proc/self/fd/{self._descriptor}/{name}"
+        return str(path) if len(bytes(path)) <= _MAX_SOCKET_PATH_BYTES else f"/proc/self/fd/{self._descriptor}/{name}"
 
     @cached_property
     def _descriptor(self) -> int:
         return os.open(self.etcd, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
 
     def set_store_aside(self) -> None:
-        """Make room for a new SQLite store. The old one stays until the next time."""
+        """Make room for a new SQLite store. The previous store is kept as `old_store`."""
         if has_moved(self.store):
             self.store.unlink()
         elif self.store.exists():
             self.keep_as_old_store(self.store)
 
     def keep_as_old_store(self, store: Path) -> None:
-        """Move the closed file of an embedded store to `old_store`, with what SQLite keeps beside it."""
+        """Move a closed SQLite store to `old_store`, together with its write-ahead log."""
         for suffix in ("-shm", "-wal", ""):
             file, old = Path(f"{store}{suffix}"), Path(f"{self.old_store}{suffix}")
             old.unlink(missing_ok=True)
@@ -174,7 +173,7 @@ class DataDirectory:
                 file.rename(old)
 
     def mark_store_as_moved(self) -> None:
-        """Keep an older release from starting with an empty or outdated store."""
+        """Replace the SQLite store with a marker, so that an older release can't start with empty or outdated data."""
         if not has_moved(self.store):
             self.set_store_aside()
             mark_as_moved(self.store)
@@ -189,7 +188,7 @@ class DataDirectory:
         return any(self.etcd_data.glob("member/wal/*.wal"))
 
     def set_etcd_data_aside(self) -> None:
-        """Make room for new data. The old data stays until the next time."""
+        """Rename etcd's data directory to `data.old`, which replaces any earlier one."""
         if self.etcd_data.exists():
             old = self.etcd_data.with_suffix(".old")
             if old.exists():
@@ -200,30 +199,30 @@ class DataDirectory:
         """Return the snapshots, the newest last."""
         return sorted(self.snapshots.glob("*Z.db"))
 
-    def snapshot_time(self) -> int:
-        """Return when (ns) the newest snapshot was taken; 0 if there is none."""
+    def snapshot_time(self) -> TimeNs:
+        """Return when the newest snapshot was taken, or 0 if there is none."""
         return max((file.stat().st_mtime_ns for file in self.all_snapshots()), default=0)
 
-    def add_snapshot(self, store: Path, now: int) -> None:
-        """Move the closed file of an embedded store to the snapshots, and delete the oldest ones.
+    def add_snapshot(self, store: Path, now: TimeNs) -> None:
+        """Move a closed SQLite store into the snapshot directory, and delete the oldest snapshots.
 
-        A snapshot that is dated after `now` (ns) was taken under a wrong clock. It gets a date just before this one,
-        or it would pass for the newest and never be deleted."""
+        A snapshot that is dated after `now` was taken while the clock was wrong. It is backdated to just before `now`,
+        because it would otherwise count as the newest and never be deleted."""
         self.snapshots.mkdir(mode=0o700, exist_ok=True)
-        early = now
-        for file in reversed([file for file in self.all_snapshots() if file > self._snapshot_at(now)]):
-            early -= SECOND
-            while self._snapshot_at(early).exists():
-                early -= SECOND
-            self._date_snapshot(file, early)
-        self._date_snapshot(store, now)
+        backdated_time = now
+        for file in reversed([file for file in self.all_snapshots() if file > self._snapshot_path(now)]):
+            backdated_time -= SECOND
+            while self._snapshot_path(backdated_time).exists():
+                backdated_time -= SECOND
+            self._save_snapshot_as_of(file, backdated_time)
+        self._save_snapshot_as_of(store, now)
         sync_directory(self.snapshots)
         for old in self.all_snapshots()[:-KEPT]:
             old.unlink()
 
-    def _snapshot_at(self, at: int) -> Path:
+    def _snapshot_path(self, at: TimeNs) -> Path:
         return self.snapshots / time.strftime("%Y-%m-%dT%H%M%SZ.db", time.gmtime(at // SECOND))
 
-    def _date_snapshot(self, file: Path, at: int) -> None:
+    def _save_snapshot_as_of(self, file: Path, at: TimeNs) -> None:
         os.utime(file, ns=(at, at))
-        file.rename(self._snapshot_at(at))
+        file.rename(self._snapshot_path(at))

@@ -1,4 +1,4 @@
-"""The metrics of an embedded store that several servers keep."""
+"""Exports the Prometheus metrics of the etcd that several servers run as their embedded store."""
 
 from __future__ import annotations
 
@@ -9,16 +9,15 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from dkronpy.cluster.replication.advice import ClusterView
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 
 class StoreGauges(Collector):
-    """Each member exports its own etcd, and all members as it sees them. A single server exports nothing. `quota` is in
-    bytes, and `now` returns ns since the epoch."""
+    """Collects the state of this server's etcd, and the health of all members. A single server exports nothing."""
 
-    def __init__(self, view: Callable[[], ClusterView], quota: int, now: Callable[[], int]) -> None:
+    def __init__(self, view: Callable[[], ClusterView], quota_bytes: int, now: Callable[[], TimeNs]) -> None:
         self._view = view
-        self._quota = quota
+        self._quota_bytes = quota_bytes
         self._now = now
 
     def describe(self) -> Iterable[Metric]:
@@ -41,7 +40,9 @@ class StoreGauges(Collector):
             "How many more servers may fail; negative without a majority.",
             value=view.tolerates,
         )
-        yield GaugeMetricFamily("dkron_store_quota_bytes", "The size at which etcd rejects writes.", value=self._quota)
+        yield GaugeMetricFamily(
+            "dkron_store_quota_bytes", "The size at which etcd rejects writes.", value=self._quota_bytes
+        )
         if me.etcd is not None:
             yield GaugeMetricFamily("dkron_store_size_bytes", "The size of this server's etcd.", value=me.etcd.size)
         if me.quorum:

@@ -1,4 +1,4 @@
-"""A single server moves its store from SQLite to a new etcd, because another server asks to join it."""
+"""Moves a single server's store from SQLite to a new etcd cluster when a second server asks to join."""
 
 from __future__ import annotations
 
@@ -22,91 +22,94 @@ from dkronpy.storage.store.contract import Store, StoreError
 log = logging.getLogger(__name__)
 
 PROGRESS_SECONDS: Final = 3.0
-"""The time between two messages about how far the store has moved."""
 
 
 class Growth:
-    """`grown` is called as soon as the server uses its etcd."""
+    """Starts the first etcd member and copies the store into it, while the server keeps scheduling jobs."""
 
-    def __init__(self, situation: Situation, history: ReplicatedHistory | None, grown: Callable[[], None]) -> None:
-        self._here = situation
+    def __init__(
+        self, context: Situation, history: ReplicatedHistory | None, on_moved_to_etcd: Callable[[], None]
+    ) -> None:
+        self._context = context
         self._history = history
-        self._grown = grown
+        self._on_moved_to_etcd = on_moved_to_etcd
         self.asked = False
         """Whether a server waits for this one to start an etcd."""
         self._failure = ""
         self._progress = ""
-        """How far the store has moved, if that takes a while."""
+        """A suffix for messages that says how many records have been copied."""
 
     def ask(self) -> Denied | NotYet:
-        """Answer a server that asks for a seat. It learns once why the last attempt has failed."""
-        here = self._here
+        """Request the move, and tell the joining server to retry. If the last attempt has failed, report that once."""
+        context = self._context
         if failure := self._failure:
             self._failure = ""
-            return Denied(f"{here.name} can't share its store: {failure}")
+            return Denied(f"{context.name} can't share its store: {failure}")
         self.asked = True
-        here.wake()
-        return NotYet(f"{here.name} moves its store to etcd{self._progress}")
+        context.wake()
+        return NotYet(f"{context.name} moves its store to etcd{self._progress}")
 
     async def attempt(self) -> None:
-        """Grow. If that fails before the store has moved, the server stays alone."""
-        here = self._here
+        """Try to move the store. If that fails before the new membership is saved, the server keeps using SQLite."""
+        context = self._context
         try:
-            await self._grow()
+            await self._move_to_etcd()
         except (ReplicationError, StoreError, HistoryError, OSError) as error:
-            if here.membership.stage is not Stage.ALONE:
+            if context.membership.stage is not Stage.ALONE:
                 raise
             log.error("another server can't join: %s", error)
             self._failure = str(error)
-            await here.etcd.stop(at_once=True)
+            await context.etcd.stop(at_once=True)
             if self._history is not None:
                 await self._history.end()
         finally:
             self.asked, self._progress = False, ""
 
-    async def _grow(self) -> None:
+    async def _move_to_etcd(self) -> None:
         """Move the store to a new etcd, of which this server is the only member."""
-        here, etcd = self._here, self._here.etcd
+        context, etcd = self._context, self._context.etcd
         program = await etcd.program(Membership())
         await etcd.prepare()
         log.info("another server asks to join: moving the store to etcd %s", program.version)
-        here.directory.set_etcd_data_aside()
-        cluster, generation = here.membership.cluster, here.membership.generation
-        grown = Membership(Stage.MEMBER, cluster, generation, era=new_id(), version=program.version)
-        await etcd.start(program, grown, new=True)
+        context.directory.set_etcd_data_aside()
+        cluster, generation = context.membership.cluster, context.membership.generation
+        membership = Membership(Stage.MEMBER, cluster, generation, era=new_id(), version=program.version)
+        await etcd.start(program, membership, new=True)
         await etcd.leading()
-        seats = await etcd.client.seats(agreed=True)
-        told = time.monotonic()
+        members = await etcd.client.seats(agreed=True)
+        reported_at = time.monotonic()
 
-        def tell(copied: int) -> None:
-            nonlocal told
-            if time.monotonic() - told >= PROGRESS_SECONDS:
-                told, self._progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
+        def report_progress(copied: int) -> None:
+            nonlocal reported_at
+            if time.monotonic() - reported_at >= PROGRESS_SECONDS:
+                reported_at, self._progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
                 log.info("moving the store to etcd%s", self._progress)
 
         async with AsyncExitStack() as undo:
             store = await etcd.client.open_store()
             undo.push_async_callback(store.close)
-            async with here.store.copied_to(store, here.mirror.keys.moved, tell) as copy:
-                await here.mirror.reached(copy.until)
+            async with context.store.copied_to(store, context.mirror.keys.moved, report_progress) as copy:
+                # Commits are blocked in here. The mirror, the store's copy in memory, must have seen the last one
+                # before its revisions are renumbered.
+                await context.mirror.reached(copy.until)
                 if self._history is not None:
-                    await self._history.begin(grown.era)
-                here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
-                before = self._switch_to(store, copy)
+                    await self._history.begin(membership.era)
+                context.record(replace(membership, seat=members[0].id, settled=True, seats=members))
+                previous_store = self._switch_to(store, copy)
                 undo.pop_all()
         log.info("the store has moved to etcd")
-        here.snapshot = 0
-        if before is not None:
-            await before.close()
+        context.snapshot = 0
+        if previous_store is not None:
+            await previous_store.close()
 
     def _switch_to(self, store: Store, copy: Copy) -> Store | None:
-        """Use the copy from now on, and return the original. The mirror keeps its records and the leader keeps its
-        term: with 100,000 jobs, reading them again and taking over would hold up the runs for 10 s."""
-        here, mirror, keys = self._here, self._here.mirror, self._here.mirror.keys
-        base = first_revision(here.membership)
-        before = here.store.place(store, base)
-        here.store.carry_over([guard(keys.epoch(), mirror.epoch), guard(keys.cursor(), mirror.cursor)], copy)
+        """Use the copy from now on, and return the original store. The mirror is not reloaded and the leader is not
+        elected again: with 100,000 jobs, that would delay runs by 10 s."""
+        context, mirror, keys = self._context, self._context.mirror, self._context.mirror.keys
+        base = first_revision(context.membership)
+        previous_store = context.store.place(store, base)
+        context.store.carry_over([guard(keys.epoch(), mirror.epoch), guard(keys.cursor(), mirror.cursor)], copy)
         mirror.renumber(lambda key: base + copy.revisions[key], base + max(copy.revisions.values()))
-        here.warnings.clear()
-        self._grown()
-        return before
+        context.warnings.clear()
+        self._on_moved_to_etcd()
+        return previous_store

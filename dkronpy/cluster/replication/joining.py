@@ -1,4 +1,4 @@
-"""A server without a store: it asks another one for a seat, or finds that it is the first."""
+"""Lets a server without a store join the etcd of the other servers, or find out that it is the first server."""
 
 from __future__ import annotations
 
@@ -19,73 +19,76 @@ from dkronpy.runner.spool import replace_file
 log = logging.getLogger(__name__)
 
 FIRST_JOIN: Final = 3.0
-"""Seconds that a new server waits for its first attempt to join before it makes a store of its own, besides the
-time that providers may take."""
+"""How long a new server waits for its first gossip join before it creates a store. Cloud discovery gets extra time."""
 
 
-async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> bool:
-    """Return True once this server has a seat, or False if it has to make the first store. `rejection` is that of
-    gossip. Raises ReplicationError and OSError.
-
-    A server with a job directory would run its jobs as soon as it has a store. So it first gives a cluster in which it
-    has a place the time to find it."""
-    hurried = time.monotonic() + FIRST_JOIN
-    found_by = time.monotonic() + (0 if here.settings.job_dir is None else FOUND_WITHIN_SECONDS)
-    patient = hurried + max((lookup.time_limit for lookup in here.settings.lookups), default=0)
+async def find_seat(context: Situation, get_join_error: Callable[[], str | None]) -> bool:
+    """Return True once this server is a member of etcd, or False if it has to create the first store. `get_join_error`
+    returns why gossip's join was rejected: "" if it was not, None before the first result. Raises ReplicationError and
+    OSError."""
+    fast_poll_until = time.monotonic() + FIRST_JOIN
+    # A server with a job directory runs its jobs as soon as it has a store. If it replaces a member of an existing
+    # cluster, that cluster must get the time to find it first.
+    discoverable_until = time.monotonic() + (0 if context.settings.job_dir is None else FOUND_WITHIN_SECONDS)
+    first_join_deadline = fast_poll_until + max((lookup.time_limit for lookup in context.settings.lookups), default=0)
     while True:
-        rejected, others = rejection(), await here.roll_call()
-        host = rules.host_of(here.me, others)
-        if host is not None:
-            _remember(here, host)
-            problem = await _ask_for_seat(here, host)
-        elif rejected and not here.survey.alive():
-            raise ReplicationError(f"this server can't join: {rejected}; check the address and --encrypt")
-        elif refusing := here.view().refusing:
-            problem = advice.about_refusals(refusing)
-        elif (rejected is None and here.me.joins and time.monotonic() < patient) or time.monotonic() < found_by:
+        join_error, others = get_join_error(), await context.roll_call()
+        target = rules.host_of(context.me, others)
+        if target is not None:
+            _remember_cluster(context, target)
+            problem = await _request_membership(context, target)
+        elif join_error and not context.survey.alive():
+            raise ReplicationError(f"this server can't join: {join_error}; check the address and --encrypt")
+        elif refusal_reasons := context.view().refusing:
+            problem = advice.about_refusals(refusal_reasons)
+        elif (
+            join_error is None and context.me.joins and time.monotonic() < first_join_deadline
+        ) or time.monotonic() < discoverable_until:
             problem = "looks for other servers"
         else:
-            problem = rules.why_wait(here.me, others, here.survey.silent, here.settings.bootstrap_expect)
+            problem = rules.why_wait(context.me, others, context.survey.silent, context.settings.bootstrap_expect)
         if problem is None:
-            return host is not None
-        here.report(problem)
-        await here.pause(HURRY if host is not None or time.monotonic() < hurried else TICK / 2)
+            return target is not None
+        context.report(problem)
+        await context.pause(HURRY if target is not None or time.monotonic() < fast_poll_until else TICK / 2)
 
 
-def _remember(here: Situation, host: rules.Standing) -> None:
-    """Keep this server from making a second store if the host fails before it has given a seat. That lasts until the
-    next start only, so that a server that was denied a seat can still be started on its own."""
-    if host.used and not here.membership.cluster:
-        here.membership = replace(here.membership, cluster=host.cluster, generation=host.generation)
+def _remember_cluster(context: Situation, target: rules.Standing) -> None:
+    """Keep this server from creating a second store if the target fails before admitting it. The cluster id is not
+    saved to disk, so that a server that was denied membership can still be restarted on its own."""
+    if target.used and not context.membership.cluster:
+        context.membership = replace(context.membership, cluster=target.cluster, generation=target.generation)
 
 
-async def _ask_for_seat(here: Situation, host: rules.Standing) -> str | None:
-    """Return why there is none yet, or None."""
-    if host.stage is Stage.OUTSIDE:
-        raise ReplicationError(rules.two_stores(host, here.me))
-    settings, program = here.settings, await here.etcd.program(Membership(version=host.version))
-    await here.etcd.prepare()
-    request = AskSeat(here.name, here.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings))
-    match await here.survey.ask(host.name, request):
+async def _request_membership(context: Situation, target: rules.Standing) -> str | None:
+    """Ask the target to add this server to etcd. Return None on success, or else the reason to try again."""
+    if target.stage is Stage.OUTSIDE:
+        raise ReplicationError(rules.two_stores(target, context.me))
+    settings, program = context.settings, await context.etcd.program(Membership(version=target.version))
+    await context.etcd.prepare()
+    request = AskSeat(
+        context.name, context.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings)
+    )
+    match await context.survey.ask(target.name, request):
         case Seated(membership, store_key):
             if store_key:
-                replace_file(here.directory.store_key, store_key)
-            here.directory.set_etcd_data_aside()
-            here.record(membership)
-            here.snapshot = 0
-            log.info("joining the store of %s", host.name)
+                replace_file(context.directory.store_key, store_key)
+            context.directory.set_etcd_data_aside()
+            context.record(membership)
+            context.snapshot = 0
+            log.info("joining the store of %s", target.name)
             return None
         case Denied(reason):
             raise ReplicationError(f"this server can't join: {reason}")
         case reply:
-            return reply.reason if isinstance(reply, NotYet) else f"{host.name} gives no seat"
+            return reply.reason if isinstance(reply, NotYet) else f"{target.name} gives no seat"
 
 
-def objection(here: Situation, request: AskSeat) -> Denied | NotYet | None:
-    """Return why the server that asks can't have a seat, whatever the state of the store."""
-    for key, own in common_settings(here.settings).items():
+def objection(context: Situation, request: AskSeat) -> Denied | NotYet | None:
+    """Return a rejection if the joining server has conflicting settings or is unknown to gossip, or else None."""
+    for key, own in common_settings(context.settings).items():
         if (theirs := request.settings.get(key)) != own:
-            return Denied(f"its {key} is {theirs}, but that of {here.name} is {own}: set --{key}")
-    if here.survey.alive().get(request.name) != request.rpc_addr:
-        return NotYet(f"{here.name} knows no server {request.name} at {request.rpc_addr} yet")
+            return Denied(f"its {key} is {theirs}, but that of {context.name} is {own}: set --{key}")
+    if context.survey.alive().get(request.name) != request.rpc_addr:
+        return NotYet(f"{context.name} knows no server {request.name} at {request.rpc_addr} yet")
     return None

@@ -1,10 +1,11 @@
-"""Notices servers that have both another key and a new address.
+"""Detects servers that have both a different encryption key and a new address.
 
-A server that was down while the key was changed finds nobody at the addresses that it remembers if the others have
-moved, as containers do. It would take them for lost, and advise a recovery that makes them give up their newer data.
-Two things show that they still run: they keep calling this server, and they answer at the addresses of `retry-join`.
+A server that was down during a key rotation finds nobody at the addresses that it remembers if its peers have moved, as
+containers do. It would consider them lost, and advise a recovery that discards their newer data. Two signs show that
+they still run: they keep calling this server, and they answer at the addresses of `retry-join`.
 
-Neither is authenticated, so they only hold back a recovery and change messages. They never stop a store that works."""
+Neither sign is authenticated, so the signs only hold back a recovery and change messages. They never stop a working
+store."""
 
 from __future__ import annotations
 
@@ -15,17 +16,16 @@ from typing import Final
 from dkronpy.cluster.gossip.codec.messages import Address
 
 REMEMBERED_SECONDS: Final = 5.0
-"""How long a call counts. Servers call an absent member at least twice in this time."""
+"""Servers call an absent member at least twice within this time."""
 _MAX_CALLERS: Final = 32
-_MAX_UNNAMED: Final = 3
-"""How many addresses a message lists."""
+_MAX_LISTED_ADDRESSES: Final = 3
 
 
 class OtherKeys:
-    """`rejecting` returns the addresses at which gossip has met another key."""
+    """Remembers the RPC callers that used an unknown key, and combines them with the mismatches that gossip has met."""
 
-    def __init__(self, rejecting: Callable[[], Collection[Address]]) -> None:
-        self._rejecting = rejecting
+    def __init__(self, get_mismatched_addresses: Callable[[], Collection[Address]]) -> None:
+        self._get_mismatched_addresses = get_mismatched_addresses
         self._calls: dict[tuple[str, str], float] = {}
         """When (monotonic) each caller last called, by the name that it claims and its host."""
 
@@ -35,14 +35,14 @@ class OtherKeys:
             del self._calls[min(self._calls, key=self._calls.__getitem__)]
 
     def callers_among(self, names: Collection[str]) -> list[str]:
-        """Return those of these servers that have just called with another key."""
+        """Return the servers in `names` that have recently called with an unknown key."""
         return [name for name, _ in self._recent_calls() if name in names]
 
     def unnamed(self) -> list[str]:
         """Describe some nodes with another key by their addresses. A caller could claim any text as its name."""
-        places = {*map(str, self._rejecting())} or {host for _, host in self._recent_calls()}
-        return [f"the node at {place}" for place in sorted(places)[:_MAX_UNNAMED]]
+        addresses = {*map(str, self._get_mismatched_addresses())} or {host for _, host in self._recent_calls()}
+        return [f"the node at {address}" for address in sorted(addresses)[:_MAX_LISTED_ADDRESSES]]
 
     def _recent_calls(self) -> list[tuple[str, str]]:
         since = time.monotonic() - REMEMBERED_SECONDS
-        return [caller for caller, called in self._calls.items() if called > since]
+        return [caller for caller, called_at in self._calls.items() if called_at > since]

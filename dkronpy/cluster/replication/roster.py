@@ -1,4 +1,6 @@
-"""Changes of etcd's members. Only a request makes one leave: from its successor, from an operator, or from itself."""
+"""Adds, promotes and removes the members of the embedded etcd. A new member starts as a learner, which has no vote.
+
+A member is never removed automatically, only at the request of its replacement, of an operator, or of itself."""
 
 from __future__ import annotations
 
@@ -21,167 +23,189 @@ from dkronpy.util.net.sockets import why_unreachable
 log = logging.getLogger(__name__)
 
 REMOVAL_SECONDS: Final = 10.0
-"""How long a server keeps trying to remove another one."""
 
 
 class Roster:
-    """For a member with a majority. Methods raise Unavailable if etcd fails, and OSError."""
+    """Changes etcd's membership, which requires a quorum. Methods raise StoreError if etcd fails, and OSError."""
 
-    def __init__(self, situation: Situation) -> None:
-        self._here = situation
-        self._changing = asyncio.Lock()
+    def __init__(self, context: Situation) -> None:
+        self._context = context
+        self._change_lock = asyncio.Lock()
 
     async def refresh(self, *, agreed: bool = False) -> Sequence[Seat]:
         """Return etcd's members, and remember what a restart needs to know about them."""
-        here = self._here
-        seats = await here.etcd.client.seats(agreed=agreed)
-        names, known = {seat.name for seat in seats}, here.membership.addresses | here.survey.addresses
-        seen = [member.etcd.version for member in here.members if member.etcd is not None]
-        if rules.absent(here.membership, here.members):
-            seen.append(here.membership.version)
+        context = self._context
+        etcd_members = await context.etcd.client.seats(agreed=agreed)
+        names, known = (
+            {etcd_member.name for etcd_member in etcd_members},
+            context.membership.addresses | context.survey.addresses,
+        )
+        seen_versions = [member.etcd.version for member in context.members if member.etcd is not None]
+        # An absent member may still run the oldest version that was seen before.
+        if rules.absent(context.membership, context.members):
+            seen_versions.append(context.membership.version)
         addresses = {name: address for name, address in known.items() if name in names}
-        version = versions.oldest(seen) or here.membership.version
-        here.record(replace(here.membership, seats=seats, addresses=addresses, version=version))
-        return seats
+        version = versions.oldest(seen_versions) or context.membership.version
+        context.record(replace(context.membership, seats=etcd_members, addresses=addresses, version=version))
+        return etcd_members
 
-    async def _current(self) -> Sequence[Seat]:
-        await self._here.roll_call()
+    async def _fetch_current_members(self) -> Sequence[Seat]:
+        await self._context.roll_call()
         return await self.refresh(agreed=True)
 
     # ---- joining
 
     async def admit(self, request: AskSeat) -> Reply:
-        """Add a learner. It takes the place of a member with the same name."""
-        here, client = self._here, self._here.etcd.client
-        async with self._changing:
-            seats = await self._current()
-            if problem := versions.why_unfit(request.version, here.membership.version):
+        """Add the requesting server as a learner. An existing member with the same name is replaced."""
+        context, client = self._context, self._context.etcd.client
+        async with self._change_lock:
+            etcd_members = await self._fetch_current_members()
+            if problem := versions.why_unfit(request.version, context.membership.version):
                 return Denied(problem)
-            owners = {server.url: server.name for server in here.survey.others}
-            for seat in seats:
-                if not seat.voter and owners.get(seat.url, request.name) != request.name:
-                    return NotYet(f"{owners[seat.url]} joins first")
-                if seat.voter and seat.name != request.name and seat.url == request.url:
-                    if seat.name in [member.name for member in here.members]:
-                        return NotYet(f"{seat.name} had this server's address until now")
+            name_by_url = {server.url: server.name for server in context.survey.others}
+            for etcd_member in etcd_members:
+                if not etcd_member.voter and name_by_url.get(etcd_member.url, request.name) != request.name:
+                    return NotYet(f"{name_by_url[etcd_member.url]} joins first")
+                if etcd_member.voter and etcd_member.name != request.name and etcd_member.url == request.url:
+                    if etcd_member.name in [member.name for member in context.members]:
+                        return NotYet(f"{etcd_member.name} had this server's address until now")
                     return Denied(
-                        f"the address {seat.url} belongs to {seat.name}: take its place with --node-name {seat.name}, "
-                        f"or remove it first with dkron cluster remove {seat.name}"
+                        f"the address {etcd_member.url} belongs to {etcd_member.name}: take its place with "
+                        f"--node-name {etcd_member.name}, or remove it first with "
+                        f"dkron cluster remove {etcd_member.name}"
                     )
-            for seat in seats:
-                if seat.voter and seat.name == request.name:
-                    if not rules.can_spare(seat.name, here.membership, here.members):
-                        return NotYet(f"the other servers need the earlier {seat.name} for their majority")
-                    log.warning("%s has no data: it takes the place of the earlier server of that name", seat.name)
-                    await client.remove(seat)
-                elif not seat.voter:  # left over from an attempt to join
-                    await client.remove(seat)
-            seats = await client.add_learner(request.url)
+            for etcd_member in etcd_members:
+                if etcd_member.voter and etcd_member.name == request.name:
+                    if not rules.can_spare(etcd_member.name, context.membership, context.members):
+                        return NotYet(f"the other servers need the earlier {etcd_member.name} for their majority")
+                    log.warning(
+                        "%s has no data: it takes the place of the earlier server of that name", etcd_member.name
+                    )
+                    await client.remove(etcd_member)
+                elif not etcd_member.voter:  # left over from an attempt to join
+                    await client.remove(etcd_member)
+            etcd_members = await client.add_learner(request.url)
         log.info("%s joins as a learner", request.name)
-        own = next(seat.id for seat in seats if seat.url == request.url)
-        addresses = here.membership.addresses | {here.name: here.settings.advertise_rpc_addr}
+        member_id = next(etcd_member.id for etcd_member in etcd_members if etcd_member.url == request.url)
+        addresses = context.membership.addresses | {context.name: context.settings.advertise_rpc_addr}
         addresses.pop(request.name, None)
-        key = here.directory.store_key
+        key = context.directory.store_key
         return Seated(
-            replace(here.membership, seat=own, settled=False, seats=seats, addresses=addresses, proven=""),
+            replace(
+                context.membership, seat=member_id, settled=False, seats=etcd_members, addresses=addresses, proven=""
+            ),
             key.read_text() if key.exists() else "",
         )
 
     async def check(self, request: CheckSeat) -> Reply:
-        """Say whether a seat exists. Give a learner its vote once it is ready, and can be reached."""
-        client = self._here.etcd.client
-        async with self._changing:
-            seats = await client.seats(agreed=True)
-            seat = next((seat for seat in seats if seat.id == request.seat), None)
-            if seat is None:
-                return Unseated({seat.name: seat.url for seat in seats})
-            if seat.voter or not request.ready:
+        """Answer whether a member still exists. Promote a learner to a voter once it is ready and reachable."""
+        client = self._context.etcd.client
+        async with self._change_lock:
+            etcd_members = await client.seats(agreed=True)
+            etcd_member = next((etcd_member for etcd_member in etcd_members if etcd_member.id == request.seat), None)
+            if etcd_member is None:
+                return Unseated({etcd_member.name: etcd_member.url for etcd_member in etcd_members})
+            if etcd_member.voter or not request.ready:
                 return NotYet(
                     "this server's etcd is still catching up: if this lasts, check that each etcd-port is open"
                 )
-            if problem := await why_unreachable(seat.url):
-                await client.remove(seat)
-                return Denied(f"{self._here.name} can't reach {seat.url} ({problem}): open that port between servers")
-            await client.promote(seat)
-        log.info("%s is a member of the store now", seat.name)
-        self._here.wake()
+            if problem := await why_unreachable(etcd_member.url):
+                await client.remove(etcd_member)
+                return Denied(
+                    f"{self._context.name} can't reach {etcd_member.url} ({problem}): open that port between servers"
+                )
+            await client.promote(etcd_member)
+        log.info("%s is a member of the store now", etcd_member.name)
+        self._context.wake()
         return NotYet("this server has just got its vote")
 
     # ---- leaving
 
     async def remove(self, name: str) -> None:
         """Remove a server that is gone, if it is a member. Raises ReplicationError and OutcomeUnknown."""
-        here = self._here
-        async with self._changing:
-            seat = next((seat for seat in await self._current() if seat.name == name), None)
-            if name in [member.name for member in here.members]:
+        context = self._context
+        async with self._change_lock:
+            etcd_member = next(
+                (etcd_member for etcd_member in await self._fetch_current_members() if etcd_member.name == name), None
+            )
+            if name in [member.name for member in context.members]:
                 raise ReplicationError(f"{name} is running: stop it first, or use dkron leave --node {name}")
-            if seat is None:
+            if etcd_member is None:
                 return
-            await self._remove_surely(seat)
-            remaining = tuple(other for other in here.membership.seats if other.id != seat.id)
-            here.note(replace(here.membership, seats=remaining))
+            await self._remove_with_retries(etcd_member)
+            remaining = tuple(other for other in context.membership.seats if other.id != etcd_member.id)
+            context.note(replace(context.membership, seats=remaining))
         log.warning("%s was removed from the cluster", name)
 
-    async def _remove_surely(self, seat: Seat) -> None:
-        """etcd may fail a request that it carries out later, for example during an election. So look at the result."""
-        client, deadline = self._here.etcd.client, time.monotonic() + REMOVAL_SECONDS
+    async def _remove_with_retries(self, etcd_member: Seat) -> None:
+        """Remove a member. Each attempt first checks whether the member still exists, because etcd may report a failure
+        and carry out the request later, for example during an election."""
+        client, deadline = self._context.etcd.client, time.monotonic() + REMOVAL_SECONDS
         while True:
             try:
-                if any(other.id == seat.id for other in await client.seats(agreed=True)):
-                    await client.remove(seat)
+                if any(other.id == etcd_member.id for other in await client.seats(agreed=True)):
+                    await client.remove(etcd_member)
                 return
             except Unavailable as error:
                 if time.monotonic() > deadline:
-                    raise OutcomeUnknown(f"{error}; dkron cluster status shows whether {seat.name} is gone") from error
+                    raise OutcomeUnknown(
+                        f"{error}; dkron cluster status shows whether {etcd_member.name} is gone"
+                    ) from error
             await asyncio.sleep(HURRY)
 
     async def step_out(self, *, for_good: bool) -> bool:
-        """Give up this server's seat, if it leaves `for_good` or is one of two: the other one would have no majority
-        while this one is stopped. It asks for a new seat later. Return whether it has given the seat up."""
-        here = self._here
+        """Remove this server from etcd if it leaves `permanently` or is one of two voters, and return whether it was
+        removed. Of two voters, the remaining one would have no quorum while this server is stopped."""
+        context = self._context
 
-        def should() -> bool:
-            voters = len(here.membership.voters)
-            spared = rules.can_spare(here.name, here.membership, here.members)
-            return here.quorum and spared and (voters == 2 or (for_good and voters > 2))
+        def should_leave() -> bool:
+            voters = len(context.membership.voters)
+            is_dispensable = rules.can_spare(context.name, context.membership, context.members)
+            return context.quorum and is_dispensable and (voters == 2 or (for_good and voters > 2))
 
-        if not should():
+        # The first check avoids network calls. The later ones repeat it with fresher information.
+        if not should_leave():
             return False
-        await here.roll_call()
-        if not should():
+        await context.roll_call()
+        if not should_leave():
             return False
-        async with here.turn(), self._changing:
-            seats = await self.refresh(agreed=True)
-            if not should():
+        async with context.turn(), self._change_lock:
+            etcd_members = await self.refresh(agreed=True)
+            if not should_leave():
                 return False
-            here.record(replace(here.membership, settled=False))
+            # This is saved first, so that the next start rejoins instead of treating the removal as an operator's.
+            context.record(replace(context.membership, settled=False))
             await self.hand_over()
-            await here.etcd.client.remove(next(seat for seat in seats if seat.id == here.membership.seat))
+            await context.etcd.client.remove(
+                next(etcd_member for etcd_member in etcd_members if etcd_member.id == context.membership.seat)
+            )
         log.info("gave up the seat in the store, so that the other servers keep their majority")
         return True
 
     async def hand_over(self) -> None:
-        """If this member leads etcd, let another one lead, which spares them the wait for an election."""
-        here = self._here
-        working = {fellow.name for fellow in here.fellows if fellow.quorum}
-        heir = next((seat for seat in here.membership.seats if seat.name in working), None)
-        if heir is not None and (await here.etcd.client.state()).leads:
-            await here.etcd.client.hand_lead_to(heir)
+        """If this member leads etcd, make a peer the leader, so that the peers need not wait for an election."""
+        context = self._context
+        working = {peer.name for peer in context.fellows if peer.quorum}
+        successor = next((etcd_member for etcd_member in context.membership.seats if etcd_member.name in working), None)
+        if successor is not None and (await context.etcd.client.state()).leads:
+            await context.etcd.client.hand_lead_to(successor)
 
     # ---- new addresses
 
     async def correct_addresses(self) -> None:
-        """Record where the members are now."""
-        here, client = self._here, self._here.etcd.client
-        urls = {member.name: member.url for member in here.members}
+        """Update the URLs in etcd of the members whose addresses have changed."""
+        context, client = self._context, self._context.etcd.client
+        urls = {member.name: member.url for member in context.members}
         for name, url in urls.items():
-            seats = here.membership.seats
-            seat = next((seat for seat in seats if seat.name == name and seat.url != url), None)
-            if seat is not None:
-                for earlier in seats:
+            etcd_members = context.membership.seats
+            etcd_member = next(
+                (etcd_member for etcd_member in etcd_members if etcd_member.name == name and etcd_member.url != url),
+                None,
+            )
+            if etcd_member is not None:
+                for earlier in etcd_members:
                     if earlier.url == url:  # no two members may have the same URL
                         await client.move(earlier, f"unix://{earlier.id:x}:0")
-                await client.move(seat, url)
+                await client.move(etcd_member, url)
                 log.info("the etcd of %s has moved to %s", name, url)
                 await self.refresh()

@@ -1,4 +1,4 @@
-"""What the parts of a server's replication know and share."""
+"""Holds the state that all modules of a server's store replication share."""
 
 from __future__ import annotations
 
@@ -25,23 +25,23 @@ from dkronpy.cluster.replication.survey import Survey
 from dkronpy.cluster.rpc.channel import Keys
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.store_id import generations
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import Growth
 from dkronpy.storage.catalog.mirror import Mirror
 
 log = logging.getLogger(__name__)
 
 TICK: Final = 1.0
-"""Seconds between checks of etcd and the other servers."""
+"""The interval at which a server checks its etcd and the other servers."""
 HURRY: Final = 0.1
-"""The same while a server joins."""
+"""The interval while a server joins, or waits for a quorum."""
 PATIENCE: Final = 60.0
-"""Seconds that a member waits for absent ones before it takes its turn anyway."""
-_REPORTED_AFTER: Final = 2.0
-"""Seconds that a server waits before it logs why."""
+"""How long maintenance waits for an absent member before it proceeds anyway."""
+_PROBLEM_LOG_DELAY_SECONDS: Final = 2.0
 
 
-def introduction(settings: Settings, stage: Stage, started: int) -> Standing:
-    """Return what a server says about itself whatever its store."""
+def introduction(settings: Settings, stage: Stage, started: TimeNs) -> Standing:
+    """Return the part of a server's status that doesn't depend on its store."""
     return Standing(settings.node_name, stage, joins=bool(settings.join or settings.retry_join), started=started)
 
 
@@ -54,8 +54,10 @@ def common_settings(settings: Settings) -> dict[str, str]:
 
 
 class Situation:
-    """`nodes` returns those that gossip knows, and `now` the time (ns) that the servers agree on. `mirror` has the
-    records of `store`, and has to be set before any other use."""
+    """This server's store, etcd and membership, and what it knows about the other servers.
+
+    `nodes` returns the nodes that gossip knows, and `now` the time that the servers agree on. `mirror`, the in-memory
+    copy of `store`, has to be set before any other use."""
 
     mirror: Mirror
 
@@ -64,8 +66,8 @@ class Situation:
         settings: Settings,
         nodes: Callable[[], Sequence[Member]],
         keys: Keys,
-        now: Callable[[], int],
-        other_keys: OtherKeys,
+        now: Callable[[], TimeNs],
+        key_mismatches: OtherKeys,
     ) -> None:
         self.settings = settings
         self.name = settings.node_name
@@ -75,17 +77,17 @@ class Situation:
         self.store = MovableStore()
         self.etcd = LocalEtcd(settings, self.directory, keys, self.wake)
         self.survey = Survey(self.name, nodes, keys)
-        self.other_keys = other_keys
+        self.other_keys = key_mismatches
         self.membership = Membership()
         self.state: EtcdState | None = None
-        """What this server's etcd said last; None if it did not answer."""
+        """The last status of this server's etcd, or None if etcd did not answer."""
         self.etcd_down = ""
         """Why this server's etcd does not run."""
         self.deadlocked = False
         self.on_disk: Progress | None = None
-        """How new the data in etcd's file is, while there is no majority."""
+        """How recent the data in etcd's file is. It is only read while there is no quorum."""
         self.caught_up = time.monotonic()
-        """When (monotonic) this member last had everything that the majority had."""
+        """The monotonic time at which this member was last known to be up to date."""
         self.differs: tuple[str, ...] = ()
         self.snapshot = 0
         self.problem = ""
@@ -94,13 +96,14 @@ class Situation:
         """What else is wrong, by subject."""
         self._started = time.time_ns()
         self._woken = asyncio.Event()
-        self._own_turn = asyncio.Lock()
-        self._has_turn = False
+        self._local_maintenance_lock = asyncio.Lock()
+        self._holds_maintenance_lock = False
         self._problem_since = 0.0
-        self._logged = ""
+        self._logged_problem = ""
 
     @property
     def me(self) -> Standing:
+        """This server's current status."""
         membership, basis = self.membership, introduction(self.settings, self.membership.stage, self._started)
         return Standing(
             basis.name,
@@ -108,18 +111,18 @@ class Situation:
             membership.cluster,
             membership.generation,
             membership.era,
-            used=bool(self.mirror.jobs or self.mirror.concurrency_groups) or self._has_other_records(),
+            used=bool(self.mirror.jobs or self.mirror.concurrency_groups) or self._has_user_records(),
             joins=basis.joins,
             started=basis.started,
             url=self.etcd.url,
             etcd=self.state,
             serving=self.store.placed,
-            wants_turn=self._own_turn.locked(),
-            has_turn=self._has_turn,
+            wants_turn=self._local_maintenance_lock.locked(),
+            has_turn=self._holds_maintenance_lock,
             snapshot=self.snapshot,
             problem=self.problem,
             voters=tuple(membership.voters),
-            seats={seat.name: seat.id for seat in membership.seats},
+            seats={member.name: member.id for member in membership.seats},
             newest=membership.newest,
             version=membership.version,
             etcd_down=bool(self.etcd_down),
@@ -137,32 +140,32 @@ class Situation:
         cursor = self.mirror.cursor if self.store.placed else None
         return Progress(self.state.revision, 0 if cursor is None else cursor.value.time)
 
-    def _has_other_records(self) -> bool:
+    def _has_user_records(self) -> bool:
         """Whether the store may have anything from users that a job directory can't define."""
         mirror = self.mirror
         protected = (kind for kind in mirror.keys.kinds.values() if kind.life_cycle.growth is Growth.PROTECTED)
-        chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
-        return not mirror.loaded.is_set() or bool(chosen) or any(map(mirror.table, protected))
+        has_user_time_zone = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
+        return not mirror.loaded.is_set() or bool(has_user_time_zone) or any(map(mirror.table, protected))
 
     def _is_replaceable(self) -> bool:
         mirror, stage = self.mirror, self.membership.stage
         # The job directory of a cluster may be on another member.
         has_directory = stage is Stage.MEMBER or (stage is Stage.ALONE and self.settings.job_dir is not None)
-        if not has_directory or self._has_other_records() or mirror.jobs_with_source < len(mirror.jobs):
+        if not has_directory or self._has_user_records() or mirror.jobs_with_source < len(mirror.jobs):
             return False
         return all(group.value.source for group in mirror.concurrency_groups.values())
 
     def view(self, me: Standing | None = None) -> ClusterView:
-        """Return what this server knows of all servers. `me` may say more than the property does."""
-        survey = self.survey
+        """Return the status of all servers. `me` replaces this server's own status with a more complete one."""
+        probe = self.survey
         me = me or self.me
-        known = self.membership.addresses.keys() | survey.alive().keys()
-        refusing = {name: reason for name, reason in survey.refusing.items() if name in known}
-        unanswered = known - {other.name for other in survey.others}
-        refusing |= dict.fromkeys(self.other_keys.callers_among(unanswered), OTHER_KEY)
-        if me.stranded and not refusing:
-            refusing = dict.fromkeys(self.other_keys.unnamed(), OTHER_KEY)
-        return ClusterView(me, survey.others, survey.silent, refusing)
+        known = self.membership.addresses.keys() | probe.alive().keys()
+        refusal_reasons = {name: reason for name, reason in probe.refusing.items() if name in known}
+        unanswered = known - {other.name for other in probe.others}
+        refusal_reasons |= dict.fromkeys(self.other_keys.callers_among(unanswered), OTHER_KEY)
+        if me.stranded and not refusal_reasons:
+            refusal_reasons = dict.fromkeys(self.other_keys.unnamed(), OTHER_KEY)
+        return ClusterView(me, probe.others, probe.silent, refusal_reasons)
 
     @property
     def quorum(self) -> bool:
@@ -170,7 +173,7 @@ class Situation:
 
     @property
     def fellows(self) -> list[Standing]:
-        """The other members that answered last."""
+        """The other members of this etcd cluster that answered the last probe."""
         return rules.fellows(self.me, self.survey.others)
 
     @property
@@ -183,18 +186,19 @@ class Situation:
         return {name: known.get(name, "") for name in self.membership.voters if name != self.name}
 
     async def roll_call(self) -> list[Standing]:
-        """Ask all servers, also the members that gossip has not heard of or takes for dead."""
+        """Request the status of all servers, including members that gossip doesn't know or considers dead."""
         return await self.survey.look(self.membership.addresses)
 
     def record(self, membership: Membership) -> None:
-        """Raises OSError, and then changes nothing."""
+        """Save the membership to disk and adopt it. If saving raises OSError, nothing changes."""
         membership = replace(membership, address=self.settings.advertise_rpc_addr)
         if membership != self.membership:
             self.directory.save(membership)
             self.membership = membership
 
     def note(self, membership: Membership) -> None:
-        """Record a change that counts even if the disk is full, and that the next start can do without."""
+        """Adopt the membership even if it can't be saved. Use this only for changes that the next start doesn't
+        need."""
         try:
             self.record(membership)
         except OSError as error:
@@ -204,9 +208,9 @@ class Situation:
     def note_recoveries(self) -> None:
         """Remember if any node, alive or not, has seen a later recovery of the cluster than this server has."""
         membership = self.membership
-        heard = [*generations(membership.cluster, self.nodes()).values()]
-        heard += [max(s.generation, s.newest) for s in self.survey.others if s.cluster == membership.cluster]
-        if (newest := max(heard, default=0)) > max(membership.generation, membership.newest):
+        announced = [*generations(membership.cluster, self.nodes()).values()]
+        announced += [max(s.generation, s.newest) for s in self.survey.others if s.cluster == membership.cluster]
+        if (newest := max(announced, default=0)) > max(membership.generation, membership.newest):
             self.note(replace(membership, newest=newest))
 
     def report(self, problem: str) -> None:
@@ -214,12 +218,12 @@ class Situation:
         now = time.monotonic()
         if problem != self.problem:
             self.problem, self._problem_since = problem, now
-        if self._logged and not problem:
+        if self._logged_problem and not problem:
             log.info("this server can use its store")
-            self._logged = ""
-        elif problem != self._logged and now - self._problem_since >= _REPORTED_AFTER:
+            self._logged_problem = ""
+        elif problem != self._logged_problem and now - self._problem_since >= _PROBLEM_LOG_DELAY_SECONDS:
             log.warning("%s", problem)
-            self._logged = problem
+            self._logged_problem = problem
 
     def warn(self, subject: str, warning: str) -> None:
         """Record a warning about a subject; "" clears it."""
@@ -228,7 +232,7 @@ class Situation:
         self.warnings[subject] = warning
 
     def wake(self) -> None:
-        """End the current or the next `pause`."""
+        """End the current or the next `sleep` early."""
         self._woken.set()
 
     async def pause(self, seconds: float) -> None:
@@ -239,22 +243,25 @@ class Situation:
 
     @asynccontextmanager
     async def turn(self) -> AsyncGenerator[None]:
-        """Wait until this member may be away for the block, and no other is. The members agree on that without etcd,
-        which takes no writes when it is full: each raises its flag, and then looks for those of the others."""
-        async with self._own_turn:
-            impatient = time.monotonic() + PATIENCE
+        """Hold the cluster-wide lock that lets one member at a time be unavailable.
+
+        The lock can't live in etcd, which accepts no writes when it is full. Instead, a member sets a flag in its
+        status, and then checks that no peer has set the flag too."""
+        async with self._local_maintenance_lock:
+            deadline = time.monotonic() + PATIENCE
             try:
                 while True:
                     await self.roll_call()
-                    urgent = time.monotonic() > impatient or self.etcd.trusts_removed_key
-                    complete = urgent or not rules.absent(self.membership, self.members)
-                    if complete and rules.is_next(self.me, self.fellows):
-                        self._has_turn = True
+                    urgent = time.monotonic() > deadline or self.etcd.trusts_removed_key
+                    may_proceed = urgent or not rules.absent(self.membership, self.members)
+                    if may_proceed and rules.is_next(self.me, self.fellows):
+                        self._holds_maintenance_lock = True
                         await self.roll_call()
-                        if not any(fellow.has_turn for fellow in self.fellows):
+                        if not any(peer.has_turn for peer in self.fellows):
                             break
-                        self._has_turn = False
+                        self._holds_maintenance_lock = False
+                    # The delay is random, so that two members that have both backed off don't collide again.
                     await asyncio.sleep(random.uniform(HURRY, TICK / 2))
                 yield
             finally:
-                self._has_turn = False
+                self._holds_maintenance_lock = False

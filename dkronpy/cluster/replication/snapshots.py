@@ -1,4 +1,4 @@
-"""Copies the records of etcd to an embedded store, which one server can use by itself: for snapshots and recoveries."""
+"""Copies etcd's records into an SQLite store that one server can use alone. Snapshots and recoveries use this."""
 
 from __future__ import annotations
 
@@ -24,19 +24,20 @@ log = logging.getLogger(__name__)
 
 Pairs = Sequence[tuple[str, bytes]]
 
-_DRAFT: Final = "draft.db"
-_PAGE: Final = 1000
-_REVISION: Final = 17
-"""Bytes of a key in etcd's file, which is a revision. A deletion has one more."""
+_TEMPORARY_FILE_NAME: Final = "draft.db"
+_RECORDS_PER_PAGE: Final = 1000
+_REVISION_KEY_BYTES: Final = 17
+"""The keys in etcd's file are revisions of this length. The key of a deletion is one byte longer."""
 
 
 async def write_store(directory: Path, pages: AsyncIterable[Pairs]) -> Path:
-    """Write an embedded store to a temporary file in the directory, and return that. Raises StoreError and OSError."""
-    draft = directory / _DRAFT
-    _delete(draft)
+    """Write an SQLite store to a temporary file in the directory, and return its path. Raises StoreError and
+    OSError."""
+    temporary_file = directory / _TEMPORARY_FILE_NAME
+    _delete(temporary_file)
     async with AsyncExitStack() as undo:
-        undo.callback(_delete, draft)
-        store = SqliteStore(draft)
+        undo.callback(_delete, temporary_file)
+        store = SqliteStore(temporary_file)
         await store.open()
         try:
             async for page in pages:
@@ -44,7 +45,7 @@ async def write_store(directory: Path, pages: AsyncIterable[Pairs]) -> Path:
         finally:
             await store.close()
         undo.pop_all()
-    return draft
+    return temporary_file
 
 
 def _delete(store: Path) -> None:
@@ -53,34 +54,36 @@ def _delete(store: Path) -> None:
 
 
 async def copy_store(directory: Path, file: Path) -> Path:
-    """Copy a closed embedded store to a temporary file in the directory, and return that. Raises OSError."""
-    draft = directory / _DRAFT
-    _delete(draft)
-    await asyncio.to_thread(shutil.copyfile, file, draft)
-    return draft
+    """Copy a closed SQLite store to a temporary file in the directory, and return its path. Raises OSError."""
+    temporary_file = directory / _TEMPORARY_FILE_NAME
+    _delete(temporary_file)
+    await asyncio.to_thread(shutil.copyfile, file, temporary_file)
+    return temporary_file
 
 
 async def pages_of(store: Store, prefix: str = "") -> AsyncGenerator[Pairs]:
     """Yield the records of an open store. Raises StoreError."""
-    after, more = "", True
-    while more:
-        page = await store.list(prefix, after=after, limit=_PAGE)
+    after = ""
+    while True:
+        page = await store.list(prefix, after=after, limit=_RECORDS_PER_PAGE)
         yield [(entry.key, entry.value) for entry in page.entries]
-        after, more = (page.entries[-1].key, True) if page.more else ("", False)
+        if not page.more:
+            return
+        after = page.entries[-1].key
 
 
-# ---- etcd's own file. Without a majority, etcd does not answer, and the format is the same in all versions 3.
+# ---- Reading etcd's file directly, because etcd doesn't answer without a quorum. All 3.x versions share the format.
 
 
 async def pages_on_disk(directory: DataDirectory, *, running: bool = False) -> AsyncGenerator[Pairs]:
-    """Yield what an etcd has stored that is stopped, or is `running` without a majority. Raises ReplicationError."""
+    """Yield the records of an etcd that is stopped, or is `running` without a quorum. Raises ReplicationError."""
     _, pairs = await _read_etcd(directory, running=running)
-    for start in range(0, len(pairs), _PAGE):
-        yield pairs[start : start + _PAGE]
+    for start in range(0, len(pairs), _RECORDS_PER_PAGE):
+        yield pairs[start : start + _RECORDS_PER_PAGE]
 
 
 async def progress_on_disk(directory: DataDirectory, keys: Keys) -> Progress:
-    """Return how new the data of an etcd without a majority is. Data that can't be read counts as none."""
+    """Return how recent the data of an etcd without a quorum is. Unreadable data counts as empty."""
     try:
         revision, pairs = await _read_etcd(directory, running=True)
     except ReplicationError as error:
@@ -93,16 +96,16 @@ async def progress_on_disk(directory: DataDirectory, keys: Keys) -> Progress:
 async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, Pairs]:
     file = directory.etcd_file
     try:
-        return await asyncio.to_thread(_read, file, running=running)
+        return await asyncio.to_thread(_read_bolt_file, file, running=running)
     except BlockingIOError:
         raise ReplicationError("its etcd runs, but has no majority: start the other servers, or stop it") from None
     except (OSError, ValueError) as error:
         raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
 
 
-def _read(file: Path, *, running: bool) -> tuple[int, Pairs]:
+def _read_bolt_file(file: Path, *, running: bool) -> tuple[int, Pairs]:
     """Return the newest revision, and the keys and values. A running etcd keeps the file locked, but writes nothing
-    without a majority."""
+    without a quorum."""
     from aetcd import rpc
     from google.protobuf.message import DecodeError
 
@@ -120,13 +123,13 @@ def _read(file: Path, *, running: bool) -> tuple[int, Pairs]:
         finally:
             fcntl.flock(opened, fcntl.LOCK_UN)  # the mapping would keep the lock
     last = max((revision for revision, _ in newest.values()), default=b"")
-    pairs = [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION]
+    pairs = [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION_KEY_BYTES]
     return int.from_bytes(last[:8]), pairs
 
 
 async def keep_records(directory: DataDirectory) -> bool:
-    """Save what a server's stopped etcd has in a file that `recover --snapshot` can read: some of it may be on no
-    other server. Return whether that has worked."""
+    """Save the records of a stopped etcd in a file that `recover --snapshot` can read, because some of them may exist
+    on no other server. Return whether they were saved."""
     if not directory.has_etcd_data():
         return False
     try:

@@ -1,4 +1,4 @@
-"""What etcd needs from time to time: compaction, defragmentation, the end of alarms, restarts and snapshots."""
+"""Maintains a server's embedded etcd: compaction, defragmentation, space alarms, rolling restarts and snapshots."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,8 +18,9 @@ from dkronpy.cluster.replication.files import ReplicationError
 from dkronpy.cluster.replication.roster import Roster
 from dkronpy.cluster.replication.situation import HURRY, PATIENCE, TICK, Situation
 from dkronpy.cluster.replication.snapshots import write_store
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -26,129 +28,131 @@ log = logging.getLogger(__name__)
 KEPT: Final = 60.0
 """etcd keeps the changes of at least this many seconds, and at most twice as many. Watches resume from them."""
 KEPT_CROWDED: Final = 5.0
-"""The same when it runs short of space."""
-SNAPSHOTS: Final = 3600 * SECOND
-"""Between two snapshots."""
+SNAPSHOTS: Final = HOUR
 RETRY: Final = 5.0
-"""Seconds until the next attempt."""
 
 
 class EtcdUpkeep:
-    """`proxy` returns the proxy that etcd should use now."""
+    """Runs the maintenance tasks while etcd has a quorum. `proxy` returns the URL of the proxy that etcd should use."""
 
-    def __init__(self, situation: Situation, roster: Roster, proxy: Callable[[], str]) -> None:
-        self._here = situation
-        self._roster = roster
+    def __init__(self, context: Situation, membership_manager: Roster, proxy: Callable[[], str]) -> None:
+        self._context = context
+        self._membership_manager = membership_manager
         self._proxy = proxy
-        self._quota = situation.settings.etcd_quota
+        self._quota = context.settings.etcd_quota
         self._revisions = deque[tuple[float, int]](maxlen=1000)
         """etcd's recent revisions, with their times (monotonic)."""
-        self._began = self._compacted = time.monotonic()
+        self._started_at = self._compacted_at = time.monotonic()
 
     async def run(self) -> None:
         """Work until cancelled."""
-        chores = {
+        tasks = {
             "compact etcd": self._compact,
             "defragment etcd": self._defragment,
-            "end etcd's alarm": self._end_alarm,
+            "end etcd's alarm": self._clear_space_alarm,
             "update etcd": self._update,
             "take a snapshot": self._take_snapshot,
         }
         async with asyncio.TaskGroup() as group:
-            for what, chore in chores.items():
-                needed(group, self._repeat(what, chore), what)
+            for description, task in tasks.items():
+                needed(
+                    group,
+                    run_periodically(partial(self._attempt, description, task), TICK, wait_first=True),
+                    description,
+                )
 
-    async def _repeat(self, what: str, chore: Callable[[rules.EtcdState], Awaitable[None]]) -> None:
-        here = self._here
-        while True:
-            await asyncio.sleep(TICK)
-            if here.state is not None and here.state.quorum:
-                try:
-                    await chore(here.state)
-                except (StoreError, ReplicationError, OSError) as error:
-                    here.warn(what, f"can't {what}: {error}")
-                    await asyncio.sleep(RETRY)
-                else:
-                    here.warn(what, "")
+    async def _attempt(self, description: str, task: Callable[[rules.EtcdState], Awaitable[None]]) -> None:
+        context = self._context
+        if context.state is not None and context.state.quorum:
+            try:
+                await task(context.state)
+            except (StoreError, ReplicationError, OSError) as error:
+                context.warn(description, f"can't {description}: {error}")
+                await asyncio.sleep(RETRY)
+            else:
+                context.warn(description, "")
 
-    def _is_first(self) -> bool:
-        """Whether it is for this server to do what applies to all members."""
-        return all(self._here.name < fellow.name for fellow in self._here.fellows if fellow.quorum)
+    def _is_coordinator(self) -> bool:
+        """Return whether this server does the cluster-wide tasks, which fall to the working member with the first
+        name."""
+        return all(self._context.name < peer.name for peer in self._context.fellows if peer.quorum)
 
     async def _compact(self, state: rules.EtcdState) -> None:
         now = time.monotonic()
         self._revisions.append((now, state.revision))
-        kept = KEPT_CROWDED if rules.crowded(state, self._quota) else KEPT
-        old = [revision for at, revision in self._revisions if at <= now - kept]
-        if old and now - self._compacted >= kept and self._is_first():
-            await self._here.etcd.client.compact(old[-1])
-            self._compacted = now
+        retention = KEPT_CROWDED if rules.crowded(state, self._quota) else KEPT
+        old = [revision for at, revision in self._revisions if at <= now - retention]
+        if old and now - self._compacted_at >= retention and self._is_coordinator():
+            await self._context.etcd.client.compact(old[-1])
+            self._compacted_at = now
 
     async def _defragment(self, state: rules.EtcdState) -> None:
-        here = self._here
+        context = self._context
         if not rules.fragmented(state, self._quota):
             return
         if state.leads:
-            await asyncio.sleep(2 * TICK)  # the others ask for their turns meanwhile
-        async with here.turn():
-            state = await here.etcd.client.state()  # it may have filled up, or lead now
-            if state.leads and rules.others_defragment_first(state, here.fellows, self._quota):
+            await asyncio.sleep(2 * TICK)  # Let the followers queue for the lock first.
+        async with context.turn():
+            state = await context.etcd.client.state()  # etcd may have filled up or become the leader.
+            if state.leads and rules.others_defragment_first(state, context.fellows, self._quota):
                 return
-            await here.etcd.client.defragment()
-            here.state = after = await here.etcd.client.state()
+            await context.etcd.client.defragment()
+            context.state = after = await context.etcd.client.state()
         log.info("defragmented etcd: %d MB instead of %d", after.size >> 20, state.size >> 20)
         await asyncio.sleep(2 * KEPT_CROWDED)  # only another compaction can free more
 
-    async def _end_alarm(self, state: rules.EtcdState) -> None:
-        states = [member.etcd for member in self._here.members if member.etcd is not None]
-        if state.full and self._is_first() and not any(rules.near_quota(each, self._quota) for each in states):
-            await self._here.etcd.client.end_space_alarms()
+    async def _clear_space_alarm(self, state: rules.EtcdState) -> None:
+        states = [member.etcd for member in self._context.members if member.etcd is not None]
+        if state.full and self._is_coordinator() and not any(rules.near_quota(each, self._quota) for each in states):
+            await self._context.etcd.client.end_space_alarms()
             log.warning("etcd has room again")
 
     async def _update(self, state: rules.EtcdState) -> None:
         """Let a new version or new keys take effect."""
-        await self._keep_version()
-        if await self._restart_is_due():
+        await self._record_working_version()
+        if await self._is_restart_due():
             await self._restart(state)
 
-    async def _keep_version(self) -> None:
+    async def _record_working_version(self) -> None:
         """Remember that the running version works with this member's data, and keep its program."""
-        here, etcd = self._here, self._here.etcd
+        context, etcd = self._context, self._context.etcd
         version = etcd.process.version
-        if version != here.membership.proven:
-            await etcd.client.agreed_revision()  # it may follow a leader before it has applied its log
+        if version != context.membership.proven:
+            await etcd.client.agreed_revision()  # etcd may follow a leader before it has applied its log
             if etcd.process.version != version:
                 return
-            here.note(replace(here.membership, proven=version))
+            context.note(replace(context.membership, proven=version))
         await etcd.keep_program()
 
-    async def _restart_is_due(self) -> bool:
-        """A new version waits for as long as a voter is absent: that version may be what has broken it."""
-        here, etcd = self._here, self._here.etcd
-        program, warning = await etcd.choose(here.membership)
-        here.warn("etcd's version", warning)
-        if rules.absent(here.membership, here.members):
+    async def _is_restart_due(self) -> bool:
+        """Return whether etcd needs a restart. An upgrade waits while a voter is absent, because the new version may be
+        what broke that voter."""
+        context, etcd = self._context, self._context.etcd
+        program, warning = await etcd.choose(context.membership)
+        context.warn("etcd's version", warning)
+        if rules.absent(context.membership, context.members):
             return etcd.reconfigured(self._proxy())
         return etcd.outdated(program, self._proxy())
 
     async def _restart(self, state: rules.EtcdState) -> None:
-        here, etcd = self._here, self._here.etcd
+        context, etcd = self._context, self._context.etcd
         if state.leads:
-            await asyncio.sleep(2 * TICK)
-        async with here.turn():
-            if not await self._restart_is_due():  # the member before this one may not have come back
+            await asyncio.sleep(2 * TICK)  # Let the followers queue for the lock first.
+        async with context.turn():
+            if not await self._is_restart_due():  # the member before this one may not have come back
                 return
             log.info("restarting etcd, because its version, its keys or its options have changed")
-            await self._roster.hand_over()
-            await etcd.stop(at_once=True)  # it would wait for this server's watches
-            here.state, deadline = None, time.monotonic() + PATIENCE
-            while not here.quorum and time.monotonic() < deadline:  # noqa: ASYNC110
+            await self._membership_manager.hand_over()
+            await etcd.stop(at_once=True)  # A graceful stop would wait for this server's watches
+            # The supervisor starts etcd again. The lock is held until then, so that no peer stops meanwhile.
+            context.state, deadline = None, time.monotonic() + PATIENCE
+            while not context.quorum and time.monotonic() < deadline:  # noqa: ASYNC110
                 await asyncio.sleep(HURRY)
 
     async def _take_snapshot(self, state: rules.EtcdState) -> None:
-        here = self._here
-        starting = time.monotonic() - self._began < state.in_use / LOADED_PER_SECOND
-        if not starting and abs(here.now() - here.snapshot) >= SNAPSHOTS:
-            draft = await write_store(here.directory.path, here.etcd.client.pages())
-            here.directory.add_snapshot(draft, here.now())
-            here.snapshot = here.directory.snapshot_time()
+        context = self._context
+        starting = time.monotonic() - self._started_at < state.in_use / LOADED_PER_SECOND
+        if not starting and abs(context.now() - context.snapshot) >= SNAPSHOTS:
+            draft = await write_store(context.directory.path, context.etcd.client.pages())
+            context.directory.add_snapshot(draft, context.now())
+            context.snapshot = context.directory.snapshot_time()

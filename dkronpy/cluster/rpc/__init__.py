@@ -1,1 +1,1 @@
-"""The RPC port: authenticated connections between nodes."""
+"""Implements the RPC port and the authenticated connections between nodes."""

@@ -1,4 +1,4 @@
-"""Authenticated channels between nodes."""
+"""Implements the authenticated, encrypted message channels between nodes, on which all RPC services run."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from dkronpy.cluster.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- Mutual authentication with the cluster's key, and encryption of what follows.
 #
-# Each side sends a nonce. Each proves that it knows the key with an HMAC over the whole greeting (kind of connection,
-# names, versions, both nonces). The two proofs have different labels, so neither can be sent back. The greeting also
-# yields two AES-GCM keys, one per direction. The nonce numbers the frames, so none can be left out, repeated or
-# changed. Without a cluster key (loopback only, or `--allow-unencrypted`), the same messages are exchanged with an
-# empty key, and frames are not encrypted.
+# Each side sends a nonce, and proves that it knows the key with an HMAC over the whole handshake (service, names,
+# versions, both nonces). The two proofs have different labels, so neither can be reflected. The handshake also yields
+# two AES-GCM keys, one per direction. The GCM nonce counts the frames, so none can be left out, repeated or changed.
+# Without a cluster key (loopback only, or `--allow-unencrypted`), the same messages are exchanged with an empty key,
+# and frames are not encrypted.
 #
-# While the cluster's key is being changed, a node may have several keys. It greets with its primary key and adds a hint
-# that shows which key that is. The other side answers with the same key if it has it. The hint is an HMAC over the
-# greeting's nonce, and reveals nothing without the key. A channel ends when its key is removed.
+# During a key rotation, a node may have several keys. The client uses its primary key and adds a hint that identifies
+# it. The server answers with the same key if it has it. The hint is an HMAC over the client's nonce, and reveals
+# nothing without the key. A channel ends when its key is removed.
 #
 # The keys are derived as in HKDF (RFC 5869). AES-GCM is NIST SP 800-38D.
 
@@ -48,8 +49,7 @@ def hint(key: bytes | None, nonce: bytes) -> bytes:
 
 
 def hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | None:
-    """Return the key that a hint stands for. If it is none of these, return the primary one, which the peer will
-    reject."""
+    """Return the key that matches the hint. If none does, return the primary key, which the peer will reject."""
     for key in keys:
         if hmac.compare_digest(hint(key, nonce), hint_):
             return key
@@ -57,12 +57,11 @@ def hinted_key(keys: Sequence[bytes], hint_: bytes, nonce: bytes) -> bytes | Non
 
 
 def primary(keys: Sequence[bytes]) -> bytes | None:
-    """Return the key to greet with, or None if there is none."""
     return keys[0] if keys else None
 
 
 class Secret:
-    """What both ends of a connection derive from the cluster's key and the transcript of their greeting."""
+    """What both ends of a connection derive from the cluster's key and the transcript of their handshake."""
 
     def __init__(self, key: bytes | None, transcript: bytes) -> None:
         self._root = hmac.digest(b"dkronpy rpc 1", key or b"", hashlib.sha256)
@@ -74,7 +73,7 @@ class Secret:
         return self._derive(f"proof {side}")
 
     def check(self, side: str, proof: bytes) -> None:
-        """Raise Unauthenticated unless this is the proof of that side."""
+        """Raise AuthenticationError unless the proof is valid for the given side."""
         if not hmac.compare_digest(self.proof(side), proof):
             raise Unauthenticated("the peer does not know this cluster's key: give every node the same --encrypt")
 
@@ -94,17 +93,16 @@ class Seal:
         self._count = 0
 
     def close(self, frame: bytes) -> bytes:
-        """Encrypt the next frame."""
-        return self._cipher.encrypt(self._next(), frame, None)
+        return self._cipher.encrypt(self._next_nonce(), frame, None)
 
-    def open(self, sealed: bytes) -> bytes:
-        """Decrypt the next frame. Raises Unauthenticated if it is not the one that was sent next."""
+    def open(self, ciphertext: bytes) -> bytes:
+        """Decrypt the next frame. Raises AuthenticationError if it is not the one that was sent next."""
         try:
-            return self._cipher.decrypt(self._next(), sealed, None)
+            return self._cipher.decrypt(self._next_nonce(), ciphertext, None)
         except InvalidTag:
             raise Unauthenticated("a frame was changed, repeated or left out on its way") from None
 
-    def _next(self) -> bytes:
+    def _next_nonce(self) -> bytes:
         self._count += 1
         return self._count.to_bytes(12, "big")
 
@@ -115,15 +113,12 @@ class Seal:
 # waiting as one frame. A queue that grows beyond its limit ends the channel; the client then connects again.
 
 MAX_FRAME = 4 << 20
-"""Bytes of one frame. A longer one ends the channel."""
 MAX_QUEUE = 128 << 20
-"""Bytes that may wait to be sent. The orders of one step can have 80 MB."""
+"""The queue is this large because the dispatches of a single commit can add up to 80 MB."""
 SHORT = 16_384
-"""Bytes of a frame that are little to send. Its messages could as well have waited for others."""
 GREETING = 5.0
-"""Seconds that the greeting may take."""
 KEY_CHECK = 5.0
-"""Seconds after which a silent channel notices that its key was removed, so that its client can connect again."""
+"""How often an idle channel checks whether its key was removed, so that the client can reconnect."""
 
 Socket = ClientWebSocketResponse | web.WebSocketResponse
 In = TypeVar("In")
@@ -134,7 +129,7 @@ class ChannelError(Exception):
 
 
 class UnknownKey(ChannelError):
-    """A client has greeted with a key that this node does not have. Nothing proves that `claimed_name` is its name."""
+    """A client has used a key that this node does not have. Nothing proves that `claimed_name` is the client's name."""
 
     def __init__(self, claimed_name: str) -> None:
         super().__init__(f"{claimed_name[:100]!r} does not know this cluster's key")
@@ -142,8 +137,8 @@ class UnknownKey(ChannelError):
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):
-    """The client's greeting: the kind of connection, the protocol versions it speaks, its name, its nonce, and which of
-    the cluster's keys it uses (see `auth.hint`)."""
+    """The first message of a handshake. `kind` names the service, `oldest` and `newest` are the supported protocol
+    versions, and `hint` identifies the client's key (see `key_hint`)."""
 
     kind: str
     oldest: int
@@ -154,33 +149,32 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Welcome(msgspec.Struct, frozen=True, array_like=True):
-    """The server's answer. A `refusal` ends the channel. `proof` covers the transcript with an empty proof. `time` is
-    the server's clock, in ns since the epoch."""
+    """The server's part of the handshake. A `refusal` ends the channel. `proof` is computed over both messages with
+    this field left empty. `time` is the server's clock."""
 
     version: int
     node: str
     nonce: bytes
     proof: bytes
     refusal: str = ""
-    time: int = 0
+    time: TimeNs = 0
 
 
 class Offset(msgspec.Struct, frozen=True):
-    """How far (ns) the server's clock is ahead of the client's, plus or minus `error`: half of the round trip."""
+    """How far the server's clock is `ahead` of the client's. The `error` is half of the round-trip time."""
 
-    ahead: int
-    error: int
+    ahead: DurationNs
+    error: DurationNs
 
 
 NO_OFFSET = Offset(0, 0)
 _encode = msgspec.msgpack.Encoder().encode
-_UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
-"""The exceptions of decoding an invalid message."""
+_DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
 class Channel(Generic[In]):
-    """A channel after its greeting. `peer` is the name that the other end has proved with the key, `offset` what a
-    client has learned about the server's clock. `revoked` says whether the key has been removed since."""
+    """An established channel. `peer` is the authenticated name of the other node, and `offset` is the server's clock as
+    a client has measured it. `revoked` returns whether the channel's key has been removed from the cluster."""
 
     def __init__(
         self,
@@ -189,7 +183,7 @@ class Channel(Generic[In]):
         version: int,
         secret: Secret,
         side: str,
-        message: Any,
+        message_type: Any,
         offset: Offset = NO_OFFSET,
         revoked: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -199,18 +193,18 @@ class Channel(Generic[In]):
         self.offset = offset
         self._socket = socket
         self._revoked = revoked
-        self._out = secret.seal(side)
-        self._in = secret.seal(other)
-        self._decoder: msgspec.msgpack.Decoder[list[In]] = msgspec.msgpack.Decoder(list[message])
+        self._send_cipher = secret.seal(side)
+        self._receive_cipher = secret.seal(other)
+        self._decoder: msgspec.msgpack.Decoder[list[In]] = msgspec.msgpack.Decoder(list[message_type])
         self._queue: list[bytes] = []
-        self._queued = 0
+        self._queued_bytes = 0
         self._wake = asyncio.Event()
         self._closed = False
 
     @property
     def encrypted(self) -> bool:
         """Whether nobody else can read the messages."""
-        return self._out is not None or self._socket.get_extra_info("ssl_object") is not None
+        return self._send_cipher is not None or self._socket.get_extra_info("ssl_object") is not None
 
     def send(self, message: object) -> None:
         """Queue a message. It is lost if the channel ends first."""
@@ -218,8 +212,8 @@ class Channel(Generic[In]):
             return
         data = _encode(message)
         self._queue.append(data)
-        self._queued += len(data)
-        if self._queued > MAX_QUEUE:
+        self._queued_bytes += len(data)
+        if self._queued_bytes > MAX_QUEUE:
             self._closed = True
         self._wake.set()
 
@@ -229,13 +223,12 @@ class Channel(Generic[In]):
         self._wake.set()
 
     def check_key(self) -> None:
-        """Raise ChannelError if the key was removed. The peer may have no other one."""
+        """Raise ChannelError if the channel's key was removed, because the peer may no longer have any valid key."""
         if self._revoked():
             raise ChannelError(f"the key of the channel to {self.peer} was removed")
 
     async def write(self, gather: float = 0.0) -> None:
-        """Send what is queued until the channel ends. After a short frame with several messages, more are likely to
-        follow: let them gather for this long (seconds), which saves both ends work. Raises ChannelError."""
+        """Send queued messages until the channel ends, and then raise ChannelError."""
         try:
             while not self._closed:
                 await self._wake.wait()
@@ -243,8 +236,10 @@ class Channel(Generic[In]):
                 while self._queue and not self._closed:
                     self.check_key()
                     several = len(self._queue) > 1
-                    frame = self._frame()
+                    frame = self._take_frame()
                     await self._socket.send_bytes(frame)
+                    # After a small frame with several messages, more are likely to follow. Batching them saves both
+                    # ends work.
                     if gather and several and len(frame) < SHORT:
                         await asyncio.sleep(gather)
         except (ConnectionError, RuntimeError) as error:
@@ -254,7 +249,7 @@ class Channel(Generic[In]):
             await self._socket.close()
         raise ChannelError(f"the channel to {self.peer} was closed")
 
-    def _frame(self) -> bytes:
+    def _take_frame(self) -> bytes:
         size = count = 0
         for data in self._queue:
             if count and (size + len(data) > MAX_FRAME // 2 or count == 0xFFFF):
@@ -262,9 +257,9 @@ class Channel(Generic[In]):
             size, count = size + len(data), count + 1
         body = b"".join(self._queue[:count])
         del self._queue[:count]
-        self._queued -= size
+        self._queued_bytes -= size
         frame = b"\xdc" + count.to_bytes(2, "big") + body  # msgpack's array of up to 65,535 members
-        return frame if self._out is None else self._out.close(frame)
+        return frame if self._send_cipher is None else self._send_cipher.close(frame)
 
     async def receive(self) -> AsyncGenerator[list[In]]:
         """Yield the messages of each frame that the peer sends. Raises ChannelError when the channel ends."""
@@ -277,15 +272,14 @@ class Channel(Generic[In]):
                 raise ChannelError(f"{self.peer} hung up")
             self.check_key()
             try:
-                data = frame.data if self._in is None else self._in.open(frame.data)
+                data = frame.data if self._receive_cipher is None else self._receive_cipher.open(frame.data)
                 yield self._decoder.decode(data)
-            except (Unauthenticated, *_UNREADABLE) as error:
+            except (Unauthenticated, *_DECODE_ERRORS) as error:
                 raise ChannelError(f"{self.peer} sent an invalid message: {error}") from error
 
 
 async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather: float = 0.0) -> None:
-    """Send queued messages (see `Channel.write` for `gather`) and handle received ones until the channel ends. Raises
-    ChannelError and what `handle` raises."""
+    """Send queued messages and pass received ones to `handle`, until either fails. Raises ChannelError."""
 
     async def read() -> None:
         async for messages in channel.receive():
@@ -323,14 +317,14 @@ async def one_by_one(channel: Channel[In]) -> AsyncGenerator[AsyncGenerator[In]]
         await asyncio.gather(writing, return_exceptions=True)
 
 
-async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Keys, message: Any) -> Channel[Any]:
-    """Greet as the client. `message` is the union of what the peer may send. Raises ChannelError."""
+async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Keys, message_type: Any) -> Channel[Any]:
+    """Perform the client's handshake. `message_type` is the union of what the server may send. Raises ChannelError."""
     key, nonce = primary(keys()), os.urandom(NONCE_BYTES)
     hello = _encode(Hello(kind, PROTOCOL_OLDEST, PROTOCOL_NEWEST, node, nonce, hint(key, nonce)))
-    sent = time.time_ns()
+    sent_at = time.time_ns()
     await socket.send_bytes(hello)
-    welcome = await _receive(socket, Welcome)
-    error = abs(time.time_ns() - sent) // 2
+    welcome = _decode(await _receive_handshake_frame(socket), Welcome)
+    error = abs(time.time_ns() - sent_at) // 2
     if welcome.refusal:
         raise ChannelError(f"rejected: {welcome.refusal}")
     secret = Secret(key, hello + _encode(msgspec.structs.replace(welcome, proof=b"")))
@@ -339,8 +333,10 @@ async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Key
     except Unauthenticated as error:
         raise ChannelError(str(error)) from error
     await socket.send_bytes(secret.proof("client"))
-    offset = Offset(welcome.time - sent - error, error)
-    return Channel(socket, welcome.node, welcome.version, secret, "client", message, offset, _revocation(key, keys))
+    offset = Offset(welcome.time - sent_at - error, error)
+    return Channel(
+        socket, welcome.node, welcome.version, secret, "client", message_type, offset, _revocation_check(key, keys)
+    )
 
 
 async def answer(
@@ -348,11 +344,11 @@ async def answer(
     kind: str,
     node: str,
     keys: Keys,
-    message: Any,
-    clock: Callable[[], int] = time.time_ns,
+    message_type: Any,
+    clock: Callable[[], TimeNs] = time.time_ns,
 ) -> Channel[Any]:
-    """Answer a greeting as the server. Raises ChannelError."""
-    raw = await _raw(socket)
+    """Perform the server's handshake. Raises ChannelError."""
+    raw = await _receive_handshake_frame(socket)
     hello = _decode(raw, Hello)
     version = min(hello.newest, PROTOCOL_NEWEST)
     refusal = ""
@@ -368,7 +364,7 @@ async def answer(
     if refusal:
         raise ChannelError(f"rejected {hello.node[:100]!r}: {refusal}")
     try:
-        proof = await _raw(socket)
+        proof = await _receive_handshake_frame(socket)
     except ChannelError as error:
         if hello.hint != hint(key, hello.nonce):  # such a client hangs up when it has checked this side's proof
             raise UnknownKey(hello.node) from error
@@ -377,21 +373,17 @@ async def answer(
         secret.check("client", proof)
     except Unauthenticated as error:
         raise ChannelError(f"{hello.node[:100]!r}: {error}") from error
-    return Channel(socket, hello.node, version, secret, "server", message, revoked=_revocation(key, keys))
+    return Channel(socket, hello.node, version, secret, "server", message_type, revoked=_revocation_check(key, keys))
 
 
-def _revocation(key: bytes | None, keys: Keys) -> Callable[[], bool]:
+def _revocation_check(key: bytes | None, keys: Keys) -> Callable[[], bool]:
     return lambda: key is not None and key not in keys()
 
 
 T = TypeVar("T")
 
 
-async def _receive(socket: Socket, kind: type[T]) -> T:
-    return _decode(await _raw(socket), kind)
-
-
-async def _raw(socket: Socket) -> bytes:
+async def _receive_handshake_frame(socket: Socket) -> bytes:
     try:
         async with asyncio.timeout(GREETING):
             frame = await socket.receive()
@@ -405,5 +397,5 @@ async def _raw(socket: Socket) -> bytes:
 def _decode(data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.msgpack.decode(data, type=kind)
-    except _UNREADABLE as error:
+    except _DECODE_ERRORS as error:
         raise ChannelError(f"the peer's greeting can't be read: {error}") from error

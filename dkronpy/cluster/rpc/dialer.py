@@ -30,11 +30,11 @@ log = logging.getLogger(__name__)
 CLOSING = ClientWSTimeout(ws_close=1.0)
 
 Dial = Callable[[str, ssl.SSLContext | bool], Awaitable[ClientWebSocketResponse]]
-"""Connects with a scheme, and for https with a TLS context."""
+"""A function that opens a WebSocket, given the URL scheme and the TLS context."""
 
 
 class WrongPeer(ChannelError):
-    """Another node of the cluster has the address now."""
+    """The address belongs to a different node of the cluster than expected."""
 
 
 def open_session() -> ClientSession:
@@ -45,14 +45,16 @@ def open_session() -> ClientSession:
 
 @asynccontextmanager
 async def answered_within(seconds: float, *, too_old: str) -> AsyncGenerator[None]:
-    """Limit the time of a request to another node. Raises ConnectionError with a reason for users, which is `too_old`
-    if the node's release lacks the path."""
+    """Limit the time of an RPC, and turn its failures into a ConnectionError with a message for users.
+    `unsupported_message` is used if the other node's release lacks the service."""
     try:
         async with asyncio.timeout(seconds):
             yield
     except (ChannelError, ClientError, OSError) as error:
-        old = isinstance(error, WSServerHandshakeError) and error.status == 404
-        raise ConnectionError(too_old if old else str(error) or f"no answer within {seconds:.0f} s") from error
+        is_unsupported = isinstance(error, WSServerHandshakeError) and error.status == 404
+        raise ConnectionError(
+            too_old if is_unsupported else str(error) or f"no answer within {seconds:.0f} s"
+        ) from error
 
 
 class Dialer:
@@ -61,31 +63,30 @@ class Dialer:
     def __init__(self, session: ClientSession, tls: Tls | None = None) -> None:
         self._session = session
         self._tls = tls
-        self._plain: set[str] = set()
+        self._plaintext_addresses: set[str] = set()
         """Addresses that were last reached without TLS although this node has a certificate."""
 
     @asynccontextmanager
     async def connect(
         self, address: str, path: str, *, longest: int, heartbeat: float | None = None
     ) -> AsyncGenerator[ClientWebSocketResponse]:
-        """Open a WebSocket to `path` at `host:port`, with frames of up to `longest` bytes. With `heartbeat`, send a
-        ping at this interval (s), and close if it is not answered within half of that. Raises ChannelError,
-        ClientError, OSError."""
+        """Open a WebSocket to `path` at `host:port`. With `heartbeat_seconds`, send pings at this interval, and close
+        if one is not answered within half of it. Raises ChannelError, ClientError or OSError."""
         try:
-            place = join_host_port(*split_host_port(address))  # nodes of 0.2 announce IPv6 without brackets
+            authority = join_host_port(*split_host_port(address))  # nodes of 0.2 announce IPv6 without brackets
         except ValueError as error:
             raise ChannelError(str(error)) from error
 
         async def dial(scheme: str, context: ssl.SSLContext | bool) -> ClientWebSocketResponse:
             return await self._session.ws_connect(
-                f"{scheme}://{place}{path}",
+                f"{scheme}://{authority}{path}",
                 ssl=context,
                 max_msg_size=longest,
                 heartbeat=heartbeat,
                 timeout=CLOSING,
             )
 
-        async with await self._reach(address, dial) as socket:
+        async with await self._dial_preferring_tls(address, dial) as socket:
             yield socket
 
     async def ask(
@@ -111,29 +112,29 @@ class Dialer:
             async with one_by_one(channel) as replies:
                 return await anext(replies)
 
-    async def _reach(self, address: str, dial: Dial) -> ClientWebSocketResponse:
+    async def _dial_preferring_tls(self, address: str, dial: Dial) -> ClientWebSocketResponse:
         if self._tls is None:
-            return await self._without_tls(address, dial)
+            return await self._dial_without_tls(address, dial)
         try:
             socket = await dial("https", self._tls.connecting)
         except (WSServerHandshakeError, TimeoutError):
             raise
         except (ClientError, OSError) as error:
-            why = _reason(error)
+            tls_failure = _describe_tls_error(error)
             if not self._tls.optional:
-                raise ChannelError(f"can't connect to {address} with TLS: {why}") from error
+                raise ChannelError(f"can't connect to {address} with TLS: {tls_failure}") from error
         else:
-            if address in self._plain:
-                self._plain.remove(address)
+            if address in self._plaintext_addresses:
+                self._plaintext_addresses.remove(address)
                 log.info("the connection to %s now uses TLS", address)
             return socket
-        socket = await self._without_tls(address, dial)
-        if address not in self._plain:
-            self._plain.add(address)
-            log.warning("the connection to %s does not use TLS: %s", address, why)
+        socket = await self._dial_without_tls(address, dial)
+        if address not in self._plaintext_addresses:
+            self._plaintext_addresses.add(address)
+            log.warning("the connection to %s does not use TLS: %s", address, tls_failure)
         return socket
 
-    async def _without_tls(self, address: str, dial: Dial) -> ClientWebSocketResponse:
+    async def _dial_without_tls(self, address: str, dial: Dial) -> ClientWebSocketResponse:
         try:
             return await dial("http", True)
         except WSServerHandshakeError as error:
@@ -142,7 +143,7 @@ class Dialer:
             raise
 
 
-def _reason(error: Exception) -> str:
+def _describe_tls_error(error: Exception) -> str:
     if isinstance(error, ServerDisconnectedError):
         return "it closed the connection: it may have rejected this node's certificate"
     if not isinstance(error, ClientConnectorError):

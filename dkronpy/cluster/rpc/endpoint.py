@@ -90,17 +90,28 @@ class RpcEndpoint:
         return self.channel_handler(name, keys, serve, on_unknown_key=on_unknown_key)
 
     @asynccontextmanager
-    async def connect(self, dialer: Dialer, name: str, keys: Keys, address: str) -> AsyncGenerator[Channel[Any]]:
-        """Open a channel to the node at `address`. Raises ChannelError, ClientError or OSError."""
+    async def connect(
+        self,
+        dialer: Dialer,
+        name: str,
+        keys: Keys,
+        address: str,
+        peer: str | None = None,
+        timeout_seconds: float | None = None,
+    ) -> AsyncGenerator[Channel[Any]]:
+        """Open a channel to `address`, and check that the node there is named `peer`. The timeout only applies until
+        the handshake is done. Raises ChannelError, ClientError or OSError."""
         opening = dialer.connect(address, self.path, longest=self.max_frame_bytes, heartbeat=self.heartbeat_seconds)
-        async with opening as socket:
-            yield await greet(socket, self._kind, name, keys, self.response_type)
+        async with asyncio.timeout(timeout_seconds) as timeout, opening as socket:
+            channel = await greet(socket, self._kind, name, keys, self.response_type)
+            if peer is not None and channel.peer != peer:
+                raise WrongPeer(f"{address} is {channel.peer}, not {peer}")
+            timeout.reschedule(None)
+            yield channel
 
     async def call(self, dialer: Dialer, name: str, keys: Keys, peer: str, address: str, request: object = None) -> Any:
         """Send one request to the node named `peer`, and return the response. Raises the same errors as `connect`."""
-        async with self.connect(dialer, name, keys, address) as channel:
-            if channel.peer != peer:
-                raise WrongPeer(f"{address} is {channel.peer}")
+        async with self.connect(dialer, name, keys, address, peer) as channel:
             channel.send(request)
             async with one_by_one(channel) as responses:
                 return await anext(responses)

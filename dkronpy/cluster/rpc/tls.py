@@ -1,4 +1,4 @@
-"""The RPC port and its TLS."""
+"""Sets up the HTTP application of the RPC port, over which nodes talk to each other, and the port's mutual TLS."""
 
 from __future__ import annotations
 
@@ -53,16 +53,16 @@ class Credentials:
 def check(files: RpcTlsFiles) -> Credentials:
     """Read and check the files. Raises BadCertificate."""
     try:
-        return _check(files)
+        return _validate_files(files)
     except (OSError, ValueError, UnsupportedAlgorithm) as error:
         raise BadCertificate(f"{files} can't be used: {error}") from error
 
 
-def _check(files: RpcTlsFiles) -> Credentials:
+def _validate_files(files: RpcTlsFiles) -> Credentials:
     chain, authorities = files.certificate.certificates(), files.authority.certificates()
     check_dates(f"{files.certificate}: the certificate", chain[0])
     files.key.check_key_of(files.certificate, chain[0])
-    signers = [authority for authority in authorities if any(_signed(link, authority) for link in chain)]
+    signers = [authority for authority in authorities if any(_is_issued_by(link, authority) for link in chain)]
     if not signers:
         raise BadCertificate(
             f"{files.certificate} was not signed by an authority in {files.authority}:"
@@ -70,8 +70,8 @@ def _check(files: RpcTlsFiles) -> Credentials:
         )
     signer = max(signers, key=lambda authority: authority.not_valid_after_utc)
     check_dates(f"{files.authority}: the authority of this node's certificate", signer)
-    server, client = _contexts(files)
-    _connect(files, server, client)
+    server, client = _create_contexts(files)
+    _try_handshake(files, server, client)
     authority = f"the authority of the RPC certificates, in {files.authority.path},"
     return Credentials(
         server,
@@ -83,17 +83,17 @@ def _check(files: RpcTlsFiles) -> Credentials:
     )
 
 
-def _contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+def _create_contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     server = default_context(files.authority.path, ssl.Purpose.CLIENT_AUTH)
     client = default_context(files.authority.path)
-    server.verify_mode = ssl.CERT_OPTIONAL  # health probes have no certificate; see tls.py
+    server.verify_mode = ssl.CERT_OPTIONAL  # health probes have no certificate; `RpcTls` limits their access
     client.check_hostname = False
     for context in (server, client):
         context.load_cert_chain(files.certificate.path, files.key.path)
     return server, client
 
 
-def _connect(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
     """Do a TLS handshake between the two contexts. Raises BadCertificate."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)]
@@ -106,10 +106,10 @@ def _connect(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext)
                 except ssl.SSLWantReadError:
                     pass
     except ssl.SSLCertVerificationError as error:
-        raise BadCertificate(_reason(files, error)) from error
+        raise BadCertificate(_describe_verify_error(files, error)) from error
 
 
-def _reason(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
+def _describe_verify_error(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
     if error.verify_code == _INVALID_PURPOSE:
         return (
             f"{files.certificate} is not for servers and clients, and each node is both: make one with"
@@ -118,7 +118,7 @@ def _reason(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
     return f"{files} can't be used: {error.verify_message}"
 
 
-def _signed(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
+def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
     except (InvalidSignature, TypeError, ValueError):
@@ -132,7 +132,6 @@ PROTOCOL_OLDEST, PROTOCOL_NEWEST = 1, 1
 """Versions of the RPC protocol that this release speaks."""
 
 HELLO = "/hello"
-"""The path that says which node this is."""
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
@@ -172,10 +171,9 @@ def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]],
 
 
 # ---- TLS between nodes. Each end shows a certificate signed by the cluster's own authority. Names in certificates are
-# not checked: the greeting of a channel proves which node it is.
+# not checked: the handshake of a channel proves which node it is.
 
 NO_CERTIFICATE = 403
-"""The HTTP status for clients without a certificate."""
 
 
 class Tls(Renewed[Credentials]):
@@ -200,8 +198,8 @@ class Tls(Renewed[Credentials]):
         return self._held.client
 
     def refusal(self, request: web.Request) -> web.Response | None:
-        """Admit only nodes with a certificate. Others learn that this node is alive, which is enough for health
-        probes."""
+        """Return None if the caller is admitted, or else the response for a caller without a certificate. Such callers
+        only learn that this node is alive, which is enough for health probes."""
         if self.optional or request.get_extra_info("peercert"):
             return None
         if request.path == HELLO:

@@ -1,4 +1,4 @@
-"""The calls that manage etcd. Only servers with an etcd import this module, because gRPC is slow to load."""
+"""Calls etcd's management API. Only servers with an etcd import this module, because gRPC is slow to load."""
 
 from __future__ import annotations
 
@@ -18,19 +18,16 @@ from dkronpy.storage.store.etcd.store import EtcdStore
 T = TypeVar("T")
 
 QUICK: Final = 2.0
-"""Seconds for a call that one member answers from its memory."""
 AGREED: Final = 5.0
-"""Seconds for a call that needs a majority of the members."""
 LONG: Final = 300.0
-"""Seconds for a call that goes through all data."""
 
-_OPTIONS: Final = (
+_GRPC_OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.max_receive_message_length", -1),
 )
-_EVERYTHING: Final = b"\0"
-_PAGE: Final = 1000
+_UNBOUNDED_KEY: Final = b"\0"
+_RECORDS_PER_PAGE: Final = 1000
 
 
 class EtcdClient:
@@ -52,7 +49,7 @@ class EtcdClient:
 
     async def _call(self, call: Callable[[rpc.Channel], Awaitable[T]]) -> T:
         if self._channel is None:
-            self._channel = rpc.insecure_channel(self._address, options=_OPTIONS)
+            self._channel = rpc.insecure_channel(self._address, options=_GRPC_OPTIONS)
         try:
             with calling():
                 return await call(self._channel)
@@ -63,7 +60,7 @@ class EtcdClient:
 
     async def state(self) -> EtcdState:
         request = rpc.StatusRequest()
-        status = await self._call(lambda to: rpc.MaintenanceStub(to).Status(request, timeout=QUICK, metadata=()))
+        status = await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Status(request, timeout=QUICK, metadata=()))
         return EtcdState(
             status.version,
             status.header.revision,
@@ -77,39 +74,43 @@ class EtcdClient:
     # ---- members
 
     async def seats(self, *, agreed: bool = False) -> tuple[Seat, ...]:
-        """Return the members as this one knows them. With `agreed`, it first catches up with the majority."""
+        """Return the members that this etcd knows. With `linearizable`, it first catches up with the quorum."""
         if agreed:
             await self.agreed_revision()
-        listed = await self._call(lambda to: rpc.ClusterStub(to).MemberList(rpc.MemberListRequest(), timeout=QUICK))
-        return _seats(listed.members)
+        response = await self._call(
+            lambda grpc: rpc.ClusterStub(grpc).MemberList(rpc.MemberListRequest(), timeout=QUICK)
+        )
+        return _convert_members(response.members)
 
     async def add_learner(self, url: str) -> tuple[Seat, ...]:
-        """Return the members afterwards."""
+        """Add a member without a vote, and return the new list of members."""
         request = rpc.MemberAddRequest(peerURLs=[url], isLearner=True)
-        return _seats((await self._call(lambda to: rpc.ClusterStub(to).MemberAdd(request, timeout=AGREED))).members)
+        return _convert_members(
+            (await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberAdd(request, timeout=AGREED))).members
+        )
 
-    async def promote(self, seat: Seat) -> None:
-        """etcd rejects this until the learner has caught up."""
-        request = rpc.MemberPromoteRequest(ID=seat.id)
-        await self._call(lambda to: rpc.ClusterStub(to).MemberPromote(request, timeout=AGREED))
+    async def promote(self, member: Seat) -> None:
+        """Make a learner a voter. etcd rejects the request until the learner has caught up."""
+        request = rpc.MemberPromoteRequest(ID=member.id)
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberPromote(request, timeout=AGREED))
 
-    async def remove(self, seat: Seat) -> None:
-        request = rpc.MemberRemoveRequest(ID=seat.id)
-        await self._call(lambda to: rpc.ClusterStub(to).MemberRemove(request, timeout=AGREED))
+    async def remove(self, member: Seat) -> None:
+        request = rpc.MemberRemoveRequest(ID=member.id)
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberRemove(request, timeout=AGREED))
 
-    async def move(self, seat: Seat, url: str) -> None:
-        request = rpc.MemberUpdateRequest(ID=seat.id, peerURLs=[url])
-        await self._call(lambda to: rpc.ClusterStub(to).MemberUpdate(request, timeout=AGREED))
+    async def move(self, member: Seat, url: str) -> None:
+        request = rpc.MemberUpdateRequest(ID=member.id, peerURLs=[url])
+        await self._call(lambda grpc: rpc.ClusterStub(grpc).MemberUpdate(request, timeout=AGREED))
 
-    async def hand_lead_to(self, seat: Seat) -> None:
-        request = rpc.MoveLeaderRequest(targetID=seat.id)
-        await self._call(lambda to: rpc.MaintenanceStub(to).MoveLeader(request, timeout=AGREED))
+    async def hand_lead_to(self, member: Seat) -> None:
+        request = rpc.MoveLeaderRequest(targetID=member.id)
+        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).MoveLeader(request, timeout=AGREED))
 
     # ---- data
 
     async def agreed_revision(self) -> int:
-        """Wait until this member has applied all that the majority has agreed on, and return its revision."""
-        return (await self._range(rpc.RangeRequest(key=_EVERYTHING, keys_only=True))).header.revision
+        """Wait until this member has applied everything that the quorum has committed, and return its revision."""
+        return (await self._range(rpc.RangeRequest(key=_UNBOUNDED_KEY, keys_only=True))).header.revision
 
     async def fingerprint(self, keys: Iterable[str], revision: int) -> str:
         """Return a digest of these keys as they were at a revision; "" if this member does not have that revision,
@@ -129,37 +130,43 @@ class EtcdClient:
         """Forget the changes up to this revision on all members, unless they have already."""
         request = rpc.CompactionRequest(revision=revision, physical=True)
         try:
-            await self._call(lambda to: rpc.KVStub(to).Compact(request, timeout=LONG))
+            await self._call(lambda grpc: rpc.KVStub(grpc).Compact(request, timeout=LONG))
         except Unavailable as error:
             if "has been compacted" not in str(error):
                 raise
 
     async def defragment(self) -> None:
-        """Give this member's free space back. It answers nothing meanwhile."""
-        await self._call(lambda to: rpc.MaintenanceStub(to).Defragment(rpc.DefragmentRequest(), timeout=LONG))
+        """Return this member's free space to the file system. The member answers no requests meanwhile."""
+        await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Defragment(rpc.DefragmentRequest(), timeout=LONG))
 
     async def end_space_alarms(self) -> None:
         """Let all members accept writes again."""
 
         async def alarm(request: rpc.AlarmRequest) -> rpc.AlarmResponse:
-            return await self._call(lambda to: rpc.MaintenanceStub(to).Alarm(request, timeout=AGREED))
+            return await self._call(lambda grpc: rpc.MaintenanceStub(grpc).Alarm(request, timeout=AGREED))
 
-        for raised in (await alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.GET, alarm=rpc.NOSPACE))).alarms:
-            ending = rpc.AlarmRequest(action=rpc.AlarmRequest.DEACTIVATE, memberID=raised.memberID, alarm=rpc.NOSPACE)
-            await alarm(ending)
+        for active in (await alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.GET, alarm=rpc.NOSPACE))).alarms:
+            deactivation = rpc.AlarmRequest(
+                action=rpc.AlarmRequest.DEACTIVATE, memberID=active.memberID, alarm=rpc.NOSPACE
+            )
+            await alarm(deactivation)
 
     async def pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
-        """Yield all keys and values as they were at one moment. Each page names its end: with only a limit, etcd would
-        go through all later keys."""
-        listed = await self._range(rpc.RangeRequest(key=_EVERYTHING, range_end=_EVERYTHING, keys_only=True), LONG)
-        for first, end in pairwise([*(pair.key for pair in listed.kvs[::_PAGE]), _EVERYTHING]):
-            page = await self._range(rpc.RangeRequest(key=first, range_end=end, revision=listed.header.revision), LONG)
+        """Yield all keys and values at one revision, page by page."""
+        response = await self._range(
+            rpc.RangeRequest(key=_UNBOUNDED_KEY, range_end=_UNBOUNDED_KEY, keys_only=True), LONG
+        )
+        # Each request names the end of its range, because with only a limit etcd would scan all later keys.
+        for first, end in pairwise([*(pair.key for pair in response.kvs[::_RECORDS_PER_PAGE]), _UNBOUNDED_KEY]):
+            page = await self._range(
+                rpc.RangeRequest(key=first, range_end=end, revision=response.header.revision), LONG
+            )
             yield [(pair.key.decode(), pair.value) for pair in page.kvs]
 
     async def _range(self, request: rpc.RangeRequest, seconds: float = AGREED) -> rpc.RangeResponse:
-        return await self._call(lambda to: rpc.KVStub(to).Range(request, timeout=seconds, metadata=()))
+        return await self._call(lambda grpc: rpc.KVStub(grpc).Range(request, timeout=seconds, metadata=()))
 
 
-def _seats(members: Iterable[rpc.Member]) -> tuple[Seat, ...]:
-    seats = [Seat(member.ID, member.name, member.peerURLs[0], not member.isLearner) for member in members]
-    return tuple(sorted(seats, key=lambda seat: seat.id))
+def _convert_members(members: Iterable[rpc.Member]) -> tuple[Seat, ...]:
+    converted = [Seat(member.ID, member.name, member.peerURLs[0], not member.isLearner) for member in members]
+    return tuple(sorted(converted, key=lambda member: member.id))

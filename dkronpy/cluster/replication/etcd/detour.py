@@ -1,7 +1,8 @@
-"""Connects etcd's members after all of them have moved to new addresses, as pods do.
+"""Reconnects etcd's members after all of them have moved to new addresses, as Kubernetes pods do.
 
-etcd can only record a new address while it has a majority, and looks for that at the old ones. So it gets this as its
-proxy until the addresses are recorded. TLS passes through unopened. etcd uses no proxy for loopback addresses."""
+etcd can only record a new address while it has a quorum, but looks for its peers at their old addresses. Until the new
+addresses are recorded, etcd therefore connects through this proxy, which redirects the connections. TLS passes through
+unchanged. etcd uses no proxy for loopback addresses."""
 
 from __future__ import annotations
 
@@ -21,16 +22,15 @@ class Detour:
         self._server: asyncio.Server | None = None
         self._tunnels: set[asyncio.Task[None]] = set()
         self.url = ""
-        """Empty while etcd should do without it."""
+        """The URL to start etcd with, or an empty string if etcd should use no proxy."""
 
     async def open(self) -> None:
-        """Raises OSError."""
         if self._server is None:
-            self._server = await asyncio.start_server(self._accepted, "127.0.0.1", 0)
+            self._server = await asyncio.start_server(self._on_connection, "127.0.0.1", 0)
         self.url = f"http://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
 
     def retire(self) -> None:
-        """Go on serving an etcd that runs, but let the next one do without."""
+        """Keep serving the running etcd, but let etcd's next start go without the proxy."""
         self.url = ""
 
     async def close(self) -> None:
@@ -41,7 +41,7 @@ class Detour:
             tunnel.cancel()
         await asyncio.gather(*self._tunnels, return_exceptions=True)
 
-    def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tunnel = asyncio.create_task(self._tunnel(reader, writer))
         self._tunnels.add(tunnel)
         tunnel.add_done_callback(self._tunnels.discard)
@@ -50,16 +50,18 @@ class Detour:
     async def _tunnel(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with asyncio.timeout(5):
-                wanted = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()  # CONNECT HOST:PORT HTTP/1.1
-                target = urlsplit(self._routes()[f"https://{wanted}"])
-                their_reader, their_writer = await asyncio.open_connection(target.hostname, target.port)
+                requested_address = (
+                    (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
+                )  # CONNECT HOST:PORT HTTP/1.1
+                target = urlsplit(self._routes()[f"https://{requested_address}"])
+                target_reader, target_writer = await asyncio.open_connection(target.hostname, target.port)
             writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
-            await asyncio.gather(_pass_on(reader, their_writer), _pass_on(their_reader, writer))
+            await asyncio.gather(_pipe(reader, target_writer), _pipe(target_reader, writer))
         except (OSError, EOFError, LookupError, ValueError, asyncio.LimitOverrunError) as error:
             log.debug("a detour to another member has ended: %r", error)
 
 
-async def _pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     try:
         while (data := await reader.read(1 << 16)) and not writer.is_closing():
             writer.write(data)

@@ -1,4 +1,6 @@
-"""This server's member of etcd: which program it runs, and how it is started."""
+"""Chooses the etcd program that this server runs, and starts it with the right options.
+
+The fallback is a copy of the last program that worked, for the case that a package upgrade installs an unusable one."""
 
 from __future__ import annotations
 
@@ -28,10 +30,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 STARTING: Final = 120.0
-"""Seconds in which an etcd without other members has to answer."""
-_TIMING: Final = {Profile.LOCAL: (50, 500), Profile.LAN: (50, 500), Profile.WAN: (250, 2500)}
-"""Milliseconds between the leader's heartbeats, and without one until an election."""
-_COMMON: Final = {
+_TIMING_MS_BY_PROFILE: Final = {Profile.LOCAL: (50, 500), Profile.LAN: (50, 500), Profile.WAN: (250, 2500)}
+"""etcd's heartbeat interval and election timeout for each network profile."""
+_COMMON_OPTIONS: Final = {
     "ETCD_LISTEN_CLIENT_URLS": f"unix://{SOCKET}",
     "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{SOCKET}",
     "ETCD_ENABLE_GRPC_GATEWAY": "false",
@@ -45,7 +46,8 @@ _COMMON: Final = {
 
 
 class LocalEtcd:
-    """Calls `on_end` when the process ends. Methods raise ReplicationError and OSError."""
+    """This server's etcd member. `on_end` is called when its process ends. Methods raise ReplicationError and
+    OSError."""
 
     def __init__(self, settings: Settings, directory: DataDirectory, keys: Keys, on_end: Callable[[], None]) -> None:
         self._settings = settings
@@ -71,28 +73,30 @@ class LocalEtcd:
         return program
 
     async def choose(self, membership: Membership) -> tuple[EtcdProgram, str]:
-        """Return the installed program and "", or else the kept copy and a warning that says why.
+        """Return the installed program and an empty string, or else the fallback and a warning that says why.
 
-        A new version that crashes gives way to the copy. If that crashes too, the new one is tried again."""
+        The fallback also replaces a new version that crashes. If the fallback crashes too, the new version is tried
+        again."""
         try:
-            installed = await _fitting(self._settings.etcd, membership)
+            installed = await _find_compatible_program(self._settings.etcd, membership)
         except ReplicationError as error:
-            if (kept := await self._kept(membership)) is None:
+            if (fallback := await self._find_fallback(membership)) is None:
                 raise
-            return kept, f"{error}; until then, this server stays on etcd {kept.version}"
+            return fallback, f"{error}; until then, this server stays on etcd {fallback.version}"
         if installed.version == self._failed_version(membership):
-            kept = await self._kept(membership)
-            if kept is not None and kept.version != installed.version:
-                return kept, (
-                    f"etcd {installed.version} has crashed here, so this server stays on {kept.version}: look for the "
-                    f"cause in {self.process.log}, and install another version, or restart this server to try again"
+            fallback = await self._find_fallback(membership)
+            if fallback is not None and fallback.version != installed.version:
+                return fallback, (
+                    f"etcd {installed.version} has crashed here, so this server stays on {fallback.version}: look "
+                    f"for the cause in {self.process.log}, and install another version, or restart this server "
+                    "to try again"
                 )
         return installed, ""
 
-    async def _kept(self, membership: Membership) -> EtcdProgram | None:
-        """Return the kept copy, if there is one that suits this cluster."""
+    async def _find_fallback(self, membership: Membership) -> EtcdProgram | None:
+        """Return the fallback program, if it exists and is compatible with the cluster."""
         try:
-            return await _fitting(str(self._directory.kept_etcd), membership)
+            return await _find_compatible_program(str(self._directory.kept_etcd), membership)
         except ReplicationError as error:
             log.debug("the kept copy of etcd is of no use: %s", error)
             return None
@@ -100,21 +104,21 @@ class LocalEtcd:
     def _failed_version(self, membership: Membership) -> str:
         """Return the version that has crashed last, unless it is the one that has worked with this data."""
         crashed = self.process.crashed_version
-        return "" if crashed == _proven(membership) else crashed
+        return "" if crashed == _last_working_version(membership) else crashed
 
     async def rule_out_program(self, membership: Membership) -> None:
         """Raise ReplicationError if the last crash may be the fault of the program, and not of the data."""
         await self.program(membership)
         if failed := self._failed_version(membership):
-            proven = _proven(membership)
+            working_version = _last_working_version(membership)
             raise ReplicationError(
-                f"version {failed} crashes with the data of {proven}: {self.process.why_ended()}; install etcd "
-                f"{proven} again, or unpack it from {RELEASES} and name it with --etcd"
+                f"version {failed} crashes with the data of {working_version}: {self.process.why_ended()}; install "
+                f"etcd {working_version} again, or unpack it from {RELEASES} and name it with --etcd"
             )
 
     async def keep_program(self) -> None:
-        """Keep a copy of the program that runs, for the day when the installed one does not suit. The store works
-        without a copy, so there is one attempt for each version."""
+        """Copy the running program as the fallback. The store works without one, so each version gets only one
+        attempt."""
         process = self.process
         if process.executable is None or process.version == self._copied_version or process.lacks_room():
             return
@@ -127,11 +131,11 @@ class LocalEtcd:
     # ---- the start
 
     async def prepare(self) -> None:
-        """Check that a new member can start here, and load the client while other tasks go on."""
+        """Check that etcd's port is free, and import the slow-loading client in a thread."""
         await asyncio.to_thread(import_module, "dkronpy.cluster.replication.etcd.client")
         self._directory.etcd.mkdir(mode=0o700, exist_ok=True)
         if not self.process.running:
-            address = await self._listening()
+            address = await self._resolve_listen_address()
             try:
                 bound(address.host, address.port).close()
             except OSError as error:
@@ -139,23 +143,23 @@ class LocalEtcd:
                     f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"
                 ) from error
 
-    async def _listening(self) -> Address:
-        """Return where to listen. etcd takes no host names for that."""
+    async def _resolve_listen_address(self) -> Address:
+        """Return the IP address and port to listen on. etcd accepts no host name there."""
         settings = self._settings
         addresses = await asyncio.get_running_loop().getaddrinfo(settings.bind_host, None, type=socket.SOCK_STREAM)
         return Address(str(min(addresses)[4][0]), settings.etcd_port)
 
-    def renew_certificate(self, seats: Sequence[Seat]) -> None:
-        """The others may still know this member by the address in its seat."""
-        urls = [self.url, *(seat.url for seat in seats if seat.name == self._settings.node_name)]
+    def renew_certificate(self, members: Sequence[Seat]) -> None:
+        """Renew the certificate if needed. It also covers this member's URL in `members`, which peers may still use."""
+        urls = [self.url, *(member.url for member in members if member.name == self._settings.node_name)]
         self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
 
     def _options(self, version: str, proxy: str) -> dict[str, str]:
         """Return the options for which a running member has to restart."""
         settings = self._settings
-        heartbeat, election = _TIMING[settings.profile]
+        heartbeat, election = _TIMING_MS_BY_PROFILE[settings.profile]
         experimental = "EXPERIMENTAL_" if minor(version) < (3, 6) else ""
-        return _COMMON | {
+        return _COMMON_OPTIONS | {
             "ETCD_NAME": settings.node_name,
             "ETCD_DATA_DIR": self._directory.etcd_data.name,
             "ETCD_INITIAL_ADVERTISE_PEER_URLS": self.url,
@@ -186,15 +190,18 @@ class LocalEtcd:
         return self.process.running and self._certificates.may_trust_others(self._keys(), started_with)
 
     async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
-        """Start a member of the cluster; with `new`, its first. Without data it needs `seats` as they are now."""
+        """Start etcd, with `new` as the first member of a cluster. An etcd without data only starts if `membership`
+        lists exactly the current members."""
         me = self._settings.node_name
-        listening = await self._listening()
+        listen_address = await self._resolve_listen_address()
         self.renew_certificate(membership.seats)
         self._certificates.trust(self._keys())
         (self._directory.etcd / SOCKET).unlink(missing_ok=True)  # an etcd that was killed leaves it
-        others = [f"{seat.name or seat.id}={seat.url}" for seat in membership.seats if seat.id != membership.seat]
+        others = [
+            f"{member.name or member.id}={member.url}" for member in membership.seats if member.id != membership.seat
+        ]
         at_start = {
-            "ETCD_LISTEN_PEER_URLS": f"https://{listening}",
+            "ETCD_LISTEN_PEER_URLS": f"https://{listen_address}",
             "ETCD_INITIAL_CLUSTER": ",".join([f"{me}={self.url}", *others]),
             "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
             "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
@@ -214,22 +221,23 @@ class LocalEtcd:
         raise ReplicationError(f"etcd has not started within {STARTING:.0f} s: {self.process.why_ended()}")
 
     async def stop(self, *, at_once: bool = False) -> None:
+        # Reading the cached property would import gRPC on a server that has never needed it.
         if "client" in vars(self):
             await self.client.close()
         await (self.process.stop(0) if at_once else self.process.stop())
 
 
-def _proven(membership: Membership) -> str:
-    """Return the version that has last worked with this member's data. If that is unknown, the cluster's counts."""
+def _last_working_version(membership: Membership) -> str:
+    """Return the version that last worked with this member's data, or the cluster's version if that is unknown."""
     return membership.proven or membership.version
 
 
-async def _fitting(name: str, membership: Membership) -> EtcdProgram:
-    """Return the program with this name or path, if it suits the cluster. Raises ReplicationError.
+async def _find_compatible_program(name: str, membership: Membership) -> EtcdProgram:
+    """Return the program with this name or path. Raises ReplicationError if its version doesn't suit the cluster.
 
-    A member that has moved up already may stay there, even if an older one has joined since."""
+    A member that is already upgraded may keep its version, even if a member with an older version has joined since."""
     program = await asyncio.to_thread(find_program, name)
-    stays = program.version == membership.proven and minor(program.version) >= minor(membership.version)
-    if not stays and (problem := why_unfit(program.version, membership.version)):
+    is_already_upgraded = program.version == membership.proven and minor(program.version) >= minor(membership.version)
+    if not is_already_upgraded and (problem := why_unfit(program.version, membership.version)):
         raise ReplicationError(problem)
     return program

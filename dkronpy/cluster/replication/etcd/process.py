@@ -1,4 +1,5 @@
-"""etcd's program, and its process. Like the runner, that outlives an agent that crashes, and the next one adopts it."""
+"""Finds the etcd program and manages its process. The process survives a crash of the agent, and the next agent adopts
+it."""
 
 from __future__ import annotations
 
@@ -23,20 +24,17 @@ from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.watch import ProcessWatch
 
 STOPPING: Final = 3.0
-"""Seconds that etcd has to hand over its lead and end."""
 LOG_BYTES: Final = 5 << 20
-"""The size at which the log starts anew."""
-_LITTLE_ROOM: Final = 128 << 20
+_MIN_FREE_BYTES: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
 LOADED_PER_SECOND: Final = 1 << 20
-"""Bytes of its store that even a slow etcd loads or receives in a second."""
+"""The rate at which even a slow etcd loads or receives its data."""
 OTHER_MEMBERS: Final = "member count is unequal"
-"""What a new etcd says if the member that it asks lists more or fewer members than it was started with."""
+"""A new etcd logs this if a peer lists more or fewer members than the new etcd was started with."""
 REMOVED: Final = "permanently removed"
-"""What etcd says when it ends because its seat is gone."""
-_MARK: Final = "DKRON_OWN_ETCD"
-"""A variable that only these processes have."""
-_VERSION: Final = "DKRON_ETCD_VERSION"
+_MARKER_VARIABLE: Final = "DKRON_OWN_ETCD"
+"""An environment variable that distinguishes an etcd that an agent has started from any other process."""
+_VERSION_VARIABLE: Final = "DKRON_ETCD_VERSION"
 """The variable that tells the next agent which version it adopts."""
 
 # ---- The program.
@@ -49,13 +47,13 @@ class EtcdProgram:
 
 
 def find_program(name: str) -> EtcdProgram:
-    """Return the program with this name or path. Runs it if it has changed. Raises ReplicationError."""
+    """Return the program with this name or path, and its version. Raises ReplicationError."""
     path = shutil.which(name)
     if path is None:
         raise ReplicationError(f"several servers need the program {name}, which is missing: {INSTALL}")
     try:
         status = os.stat(path)
-        version = _version(path, status.st_ino, status.st_mtime_ns)
+        version = _read_version(path, status.st_ino, status.st_mtime_ns)
     except (OSError, ValueError) as error:
         raise ReplicationError(f"{path} does not work ({error}): {INSTALL}") from error
     if minor(version) < minor(OLDEST):
@@ -70,37 +68,40 @@ def keep_program(path: str, copy: Path) -> None:
         if find_program(str(copy)).version == version:
             return
     copy.parent.mkdir(mode=0o700, exist_ok=True)
-    draft = copy.with_suffix(".new")
+    temporary_file = copy.with_suffix(".new")
     try:
-        with open(path, "rb") as source, draft.open("wb") as target:
+        with open(path, "rb") as source, temporary_file.open("wb") as target:
             shutil.copyfileobj(source, target)
             target.flush()
             os.fsync(target.fileno())
-        draft.chmod(0o700)
-        if not os.access(draft, os.X_OK):
+        temporary_file.chmod(0o700)
+        if not os.access(temporary_file, os.X_OK):
             raise ReplicationError(f"the file system of {copy.parent} is mounted with noexec")
-        draft.rename(copy)
+        temporary_file.rename(copy)
     finally:
-        draft.unlink(missing_ok=True)
+        temporary_file.unlink(missing_ok=True)
     sync_directory(copy.parent)
 
 
 @functools.lru_cache(maxsize=4)
-def _version(path: str, *_changes: int) -> str:
-    command, nothing = [path, "--version"], subprocess.DEVNULL
-    with subprocess.Popen(command, env=_inherited(), stdin=nothing, stdout=subprocess.PIPE, stderr=nothing) as process:
-        limit = threading.Timer(30, process.kill)  # Popen's own limit polls with sleeps, which fail under libfaketime
-        limit.start()
-        said, _ = process.communicate()
-        limit.cancel()
-    match = re.search(rb"etcd Version: (\d+\.\d+\S*)", said)
+def _read_version(path: str, *_cache_key: int) -> str:
+    command, devnull = [path, "--version"], subprocess.DEVNULL
+    with subprocess.Popen(
+        command, env=_inherited_environment(), stdin=devnull, stdout=subprocess.PIPE, stderr=devnull
+    ) as process:
+        timer = threading.Timer(30, process.kill)  # Popen's own limit polls with sleeps, which fail under libfaketime
+        timer.start()
+        output, _ = process.communicate()
+        timer.cancel()
+    match = re.search(rb"etcd Version: (\d+\.\d+\S*)", output)
     if match is None:
         raise ValueError("it does not say which version of etcd it is")
     return match[1].decode()
 
 
-def _inherited() -> dict[str, str]:
-    """Return the few variables that etcd gets. Those for another etcd on this machine must not reach it."""
+def _inherited_environment() -> dict[str, str]:
+    """Return the few variables that etcd inherits. Variables meant for another etcd on this machine must not reach
+    it."""
     return {name: os.environ[name] for name in ("PATH", "GOMAXPROCS", "ETCD_UNSUPPORTED_ARCH") if name in os.environ}
 
 
@@ -108,7 +109,8 @@ def _inherited() -> dict[str, str]:
 
 
 class EtcdProcess:
-    """The etcd whose working directory is `directory`. Its options are variables: all versions accept those."""
+    """The etcd process that runs in `directory`. Options are passed as environment variables, which all versions
+    accept."""
 
     def __init__(self, directory: Path, on_end: Callable[[], None]) -> None:
         self._directory = directory
@@ -117,8 +119,7 @@ class EtcdProcess:
         self._watch: ProcessWatch | None = None
         self._ended = asyncio.Event()
         self._ended.set()
-        self._wanted = False
-        """Whether the process should be running."""
+        self._should_run = False
         self.options: Mapping[str, str] = {}
         """The environment of the process."""
         self.crashed_version = ""
@@ -131,7 +132,7 @@ class EtcdProcess:
     @property
     def version(self) -> str:
         """The version of the process, or of the last one."""
-        return self.options.get(_VERSION, "")
+        return self.options.get(_VERSION_VARIABLE, "")
 
     @property
     def executable(self) -> str | None:
@@ -139,26 +140,25 @@ class EtcdProcess:
         return None if self._watch is None else f"/proc/{self._watch.pid}/exe"
 
     def has_crashed(self) -> bool:
-        """Whether the process has ended by itself. Says so only once."""
-        crashed = self._wanted and not self.running
-        self._wanted &= not crashed
+        """Return whether the process has ended unexpectedly. Each crash is reported only once."""
+        crashed = self._should_run and not self.running
+        self._should_run &= not crashed
         return crashed
 
     def adopt(self) -> None:
         """Take over the process that an earlier agent has left, if there is one."""
-        here = os.path.realpath(self._directory)
+        directory = os.path.realpath(self._directory)
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # not ours, or gone
-                if os.readlink(f"/proc/{pid}/cwd") == here:
+                if os.readlink(f"/proc/{pid}/cwd") == directory:
                     variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
                     options = {name: value for name, _, value in (variable.partition("=") for variable in variables)}
-                    if _MARK in options:
-                        self._follow(int(pid), options)
+                    if _MARKER_VARIABLE in options:
+                        self._watch_process(int(pid), options)
                         return
 
     def start(self, program: EtcdProgram, options: Mapping[str, str]) -> None:
-        """Raises OSError."""
-        environment = {**_inherited(), **options, _MARK: "1", _VERSION: program.version}
+        environment = {**_inherited_environment(), **options, _MARKER_VARIABLE: "1", _VERSION_VARIABLE: program.version}
         with open(os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
             process = subprocess.Popen(
                 [program.path],
@@ -171,11 +171,11 @@ class EtcdProcess:
                 umask=0o077,
             )
         process.returncode = 0  # `_reap` waits for the process, not Popen
-        self._follow(process.pid, environment)
+        self._watch_process(process.pid, environment)
 
-    def _follow(self, pid: int, options: Mapping[str, str]) -> None:
+    def _watch_process(self, pid: int, options: Mapping[str, str]) -> None:
         self._watch = watch = ProcessWatch(pid)
-        self.options, self._wanted = options, True
+        self.options, self._should_run = options, True
         self._ended.clear()
         watch.on_end(functools.partial(self._reap, watch))
 
@@ -184,50 +184,51 @@ class EtcdProcess:
             os.waitpid(watch.pid, os.WNOHANG)
         watch.close()
         self._watch = None
-        if self._wanted:
+        if self._should_run:
             self.crashed_version = self.version
         self._ended.set()
         self._on_end()
 
     async def stop(self, seconds: float = STOPPING) -> None:
         """Ask the process to end, and kill it after `seconds`."""
-        self._wanted = False
-        self._send(signal.SIGTERM)
+        self._should_run = False
+        self._send_signal(signal.SIGTERM)
         try:
             async with asyncio.timeout(seconds):
                 await self._ended.wait()
         except TimeoutError:
-            self._send(signal.SIGKILL)
+            self._send_signal(signal.SIGKILL)
             await self._ended.wait()
 
-    def _send(self, number: signal.Signals) -> None:
+    def _send_signal(self, number: signal.Signals) -> None:
         if self._watch is not None:
             self._watch.send(number)
 
     # ---- its log
 
     def trim_log(self) -> None:
-        """Start a long log anew, and keep the old one. Raises OSError."""
+        """Move the content of a log that has grown too long to `etcd.log.1`. Raises OSError."""
         if self.log.exists() and self.log.stat().st_size > LOG_BYTES:
+            # etcd keeps the file open, so renaming it would not start a new log.
             shutil.copy(self.log, self.log.with_suffix(".log.1"))
             os.truncate(self.log, 0)
 
     def lacks_room(self) -> bool:
         """Whether the disk is too full for etcd to start. Raises OSError."""
-        return shutil.disk_usage(self._directory).free < _LITTLE_ROOM
+        return shutil.disk_usage(self._directory).free < _MIN_FREE_BYTES
 
     def why_ended(self) -> str:
-        """Return what the disk or the end of the log says. Raises OSError."""
+        """Return the likely reason why etcd has ended: a full disk, or the log's last fatal message. Raises OSError."""
         if self.lacks_room():
             return f"the disk of {self._directory} is full: free some space"
         with self.log.open("rb") as file:
             file.seek(max(file.seek(0, os.SEEK_END) - 20_000, 0))
             lines = file.read().decode(errors="replace").splitlines()
-        said = [text for line in lines if (text := _complaint(line))]
-        return f"{said[-1]} (see {self.log})" if said else f"see {self.log}"
+        messages = [text for line in lines if (text := _parse_fatal_message(line))]
+        return f"{messages[-1]} (see {self.log})" if messages else f"see {self.log}"
 
 
-def _complaint(line: str) -> str:
+def _parse_fatal_message(line: str) -> str:
     """Return the message of a line of the log, if it could be the reason for the end."""
     try:
         entry = json.loads(line)

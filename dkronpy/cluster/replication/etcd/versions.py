@@ -1,4 +1,4 @@
-"""Which versions of etcd may follow each other, according to its upgrade guides and changelogs. No I/O, no clock."""
+"""Checks which upgrades of the embedded etcd are safe, according to etcd's upgrade guides and changelogs."""
 
 from __future__ import annotations
 
@@ -13,15 +13,14 @@ INSTALL: Final = (
     f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
     f"by unpacking it from {RELEASES} and naming it with --etcd"
 )
-"""The advice for a machine without a suitable etcd."""
 
-_FIRST_SOUND: Final = {
+_FIRST_SAFE_RELEASES: Final = {
     (3, 5): "3.5.4",  # earlier ones can lose committed writes when they are killed
     (3, 6): "3.6.4",  # earlier ones can fail to start once a learner has got its vote
 }
 """The first release of a minor version that a cluster may move to."""
-_LEFT_FROM: Final = {
-    # 3.6 reads the members from a table that earlier releases leave wrong, and that this one repairs. The guide asks
+_UPGRADE_PREREQUISITES: Final = {
+    # 3.6 reads the members from a table that earlier releases leave wrong, and that 3.5.26 repairs. The guide asks
     # for 3.5.32, but only because of its tools for data of the v2 API, which this store has none of.
     (3, 5): "3.5.26",
     (3, 6): "3.6.11",
@@ -29,45 +28,47 @@ _LEFT_FROM: Final = {
 """The release that all members need before any of them moves to the next minor version."""
 
 
-def _numbers(version: str) -> tuple[int, ...]:
+def _parse_version(version: str) -> tuple[int, ...]:
     """Return up to three numbers. A suffix such as `-rc.1` is left out."""
     return tuple(int(number) for number in re.findall(r"\d+", version.partition("-")[0])[:3])
 
 
 def minor(version: str) -> tuple[int, int]:
     """Return the first two numbers of a version."""
-    first, second = _numbers(version)[:2]
+    first, second = _parse_version(version)[:2]
     return first, second
 
 
 def oldest(versions: Iterable[str]) -> str:
     """Return the oldest of the versions that are known; "" if none is."""
-    return min(filter(None, versions), key=_numbers, default="")
+    return min(filter(None, versions), key=_parse_version, default="")
 
 
-def _lacks(version: str, releases: dict[tuple[int, int], str]) -> str | None:
+def _required_release(version: str, releases: dict[tuple[int, int], str]) -> str | None:
     """Return the release that is listed for this minor version, if the version is older."""
     release = releases.get(minor(version))
-    return release if release and _numbers(version) < _numbers(release) else None
+    return release if release and _parse_version(version) < _parse_version(release) else None
 
 
 def why_unfit(program: str, cluster: str) -> str | None:
-    """Return why an etcd of this version may not run in a cluster whose oldest member has that one, and which version
-    to install; or None. Any version may begin a cluster, which has "" until then."""
+    """Return why etcd version `program` may not run in a cluster whose oldest member has version `cluster`, and what to
+    install, or None. `cluster` is empty for a new cluster, which any version may start."""
     if not cluster:
         return None
     first, second = current = minor(cluster)
-    following, wanted = (first, second + 1), minor(program)
-    needed = _lacks(cluster, _LEFT_FROM)
-    if wanted not in (current, following):
+    next_minor, program_minor = (first, second + 1), minor(program)
+    prerequisite = _required_release(cluster, _UPGRADE_PREREQUISITES)
+    if program_minor not in (current, next_minor):
         rule = "etcd only moves up, by one minor version at a time"
-        advised = following if wanted > current and not needed else current
-    elif wanted == following and needed:
-        rule = f"all servers need {needed} or later before any of them moves to {first}.{second + 1}"
+        advised = next_minor if program_minor > current and not prerequisite else current
+    elif program_minor == next_minor and prerequisite:
+        rule = f"all servers need {prerequisite} or later before any of them moves to {first}.{second + 1}"
         advised = current
-    elif (sound := _lacks(program, _FIRST_SOUND)) and sound != _lacks(cluster, _FIRST_SOUND):
-        rule = f"the releases before {sound} have faults that can break the store"
-        advised = wanted
+    elif (first_safe := _required_release(program, _FIRST_SAFE_RELEASES)) and first_safe != _required_release(
+        cluster, _FIRST_SAFE_RELEASES
+    ):
+        rule = f"the releases before {first_safe} have faults that can break the store"
+        advised = program_minor
     else:
         return None
     return (

@@ -1,1 +1,2 @@
-"""A history of which each server has a whole copy: its own SQLite file, kept up to date from a log in the store."""
+"""Replicates the history of executions. Each server keeps a full SQLite copy, and updates it from a log in the
+store."""

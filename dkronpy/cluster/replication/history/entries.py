@@ -1,4 +1,4 @@
-"""What the entries of the log contain: batches of changes, in parts that fit into a commit."""
+"""Encodes the entries of the history's replication log: batches of changes, split into parts that fit into a commit."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ PART_BYTES: Final = MAX_BYTES - 10_000
 
 
 class BatchPart(msgspec.Struct, frozen=True, array_like=True):
-    """An entry: part `index` of the `count` parts of a batch. `batch` is random. A server writes one batch at a time,
-    but other servers' entries may come between its parts."""
+    """One log entry: part `index` of the `count` parts of the batch with the random id `batch`. A server writes one
+    batch at a time, but other servers' entries may come between its parts."""
 
     server: str
     batch: bytes
@@ -31,23 +31,24 @@ class BatchPart(msgspec.Struct, frozen=True, array_like=True):
 
 
 encode: Final = msgspec.msgpack.Encoder().encode
-_part: Final = msgspec.msgpack.Decoder(BatchPart).decode
-_change: Final = msgspec.msgpack.Decoder(HistoryChange).decode
-_changes: Final = msgspec.msgpack.Decoder(list[HistoryChange]).decode
+_decode_part: Final = msgspec.msgpack.Decoder(BatchPart).decode
+_decode_change: Final = msgspec.msgpack.Decoder(HistoryChange).decode
+_decode_changes: Final = msgspec.msgpack.Decoder(list[HistoryChange]).decode
 
 
 def packed(change: HistoryChange) -> bytes:
-    """Return a change for `parts_of`. Raises HistoryRejected if no server could read it, which would stop them all."""
+    """Encode a change for `split_batch`, or reject it with a HistoryError."""
     try:
         data = encode(change)
-        _change(data)
+        # An entry that can't be decoded would block the log on all servers.
+        _decode_change(data)
     except (msgspec.MsgspecError, OverflowError, UnicodeError) as error:
         raise HistoryRejected(f"the history can't hold this: {error}") from error
     return data
 
 
 def parts_of(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
-    """Yield the parts of a new batch of packed changes."""
+    """Yield the parts of a new batch of encoded changes."""
     data, batch = encode([msgspec.Raw(change) for change in changes]), os.urandom(8)
     starts = range(0, len(data), PART_BYTES)
     for index, start in enumerate(starts):
@@ -55,27 +56,27 @@ def parts_of(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
 
 
 def digest(entry: bytes) -> bytes:
-    """Return what tells an entry from another one with the same number."""
+    """Return a hash that distinguishes different entries with the same number."""
     return hashlib.sha256(entry).digest()[:16]
 
 
 def read_part(entry: bytes) -> BatchPart:
-    """Raises HistoryError."""
+    """Decode a log entry. Raises HistoryError."""
     try:
-        return _part(entry)
+        return _decode_part(entry)
     except msgspec.MsgspecError as error:
-        raise _unreadable(error) from error
+        raise _decoding_error(error) from error
 
 
 def read_batch(data: bytes) -> list[HistoryChange]:
     """Return the changes in the joined parts of a batch. Raises HistoryError."""
     try:
-        return _changes(data)
+        return _decode_changes(data)
     except msgspec.MsgspecError as error:
-        raise _unreadable(error) from error
+        raise _decoding_error(error) from error
 
 
-def _unreadable(error: Exception) -> HistoryError:
+def _decoding_error(error: Exception) -> HistoryError:
     return HistoryError(f"can't read what another server wrote to the history ({error}): upgrade this server")
 
 
@@ -84,7 +85,8 @@ def key_of(chunk: OutputChunk) -> Key:
 
 
 def without_dropped(runs: WriteRuns) -> WriteRuns:
-    """Return the change without the chunks that its own later ones push out of what is kept of an output."""
+    """Return the change without the output chunks that would be truncated at once: only the end of an output is
+    kept."""
     ends: dict[Key, int] = {}
     for chunk in runs.chunks:
         if chunk.data:

@@ -1,4 +1,6 @@
-"""A server's own file of the history: its place in the log, and how entries and copies get into it."""
+"""Manages a server's SQLite copy of the replicated history: applies log entries, or swaps in a peer's copy.
+
+An era is the id of one etcd cluster, and each era has its own log."""
 
 from __future__ import annotations
 
@@ -16,6 +18,7 @@ import msgspec
 
 from dkronpy.cluster.replication.history.entries import BatchPart, digest, read_batch, read_part
 from dkronpy.cluster.replication.history.log import START, LogPlace
+from dkronpy.runner.spool import sync_directory
 from dkronpy.storage.history.changes import HistoryChange
 from dkronpy.storage.history.contract import HistoryDamaged, HistoryError, HistoryRejected
 from dkronpy.storage.history.sqlite.database import Database, FrozenFile, inspect
@@ -23,24 +26,30 @@ from dkronpy.storage.history.sqlite.history import on_connection
 
 log = logging.getLogger(__name__)
 
-_TABLES: Final = {
+_REPLICATION_TABLES: Final = {
     "log_place": "era TEXT NOT NULL, number INTEGER NOT NULL, size INTEGER NOT NULL",
     "log_part": "server TEXT NOT NULL, batch BLOB NOT NULL, part INTEGER NOT NULL, data BLOB NOT NULL, "
     "UNIQUE (server, part)",
     "log_last": "number INTEGER NOT NULL, size INTEGER NOT NULL, digest BLOB NOT NULL",
 }
-"""Only a file that follows a log has these. `log_part` holds the parts of batches whose last part is still to come.
-`log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
-_INVALID: Final = (ArithmeticError, LookupError, TypeError, ValueError, sqlite3.DataError, sqlite3.IntegrityError)
+"""The extra tables of a replicated file. `log_place` has the file's position in the log. `log_part` holds the parts of
+incomplete batches. `log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
+_INVALID_CHANGE_ERRORS: Final = (
+    ArithmeticError,
+    LookupError,
+    TypeError,
+    ValueError,
+    sqlite3.DataError,
+    sqlite3.IntegrityError,
+)
 """Errors that come from a change itself, and so are the same on every server."""
 
 Result = int | HistoryRejected | None
-"""The outcome of a change."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """The era whose log a file follows, and how far it has come. `last` is the digest of its newest entry, if known."""
+    """The log that a file follows, the file's position in it, and the digest of the last applied entry if known."""
 
     era: str
     place: LogPlace
@@ -49,7 +58,7 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class AppliedPart:
-    """An entry that is in the file. The last part of a batch has its changes and their results."""
+    """A log entry that was applied. Only the last part of a batch has `changes` and `results`."""
 
     part: BatchPart
     changes: Sequence[HistoryChange]
@@ -57,20 +66,20 @@ class AppliedPart:
 
 
 class ReplicaFile:
-    """The file `path` of `database`. `applied` is called with the changes that entries have made, and `replaced` after
-    a copy has taken the file's place. Methods raise HistoryError."""
+    """The history file at `path`, which `database` has open. `on_applied` gets the changes that came from the log, and
+    `on_replaced` is called after a copy has replaced the file. Methods raise HistoryError."""
 
     def __init__(
         self,
         path: Path,
         database: Database,
-        applied: Callable[[Sequence[HistoryChange]], None],
-        replaced: Callable[[], None],
+        on_applied: Callable[[Sequence[HistoryChange]], None],
+        on_replaced: Callable[[], None],
     ) -> None:
         self._path = path
         self._database = database
-        self._applied = applied
-        self._replaced = replaced
+        self._on_applied = on_applied
+        self._on_replaced = on_replaced
         self.incoming = Path(f"{path}.copy")
         """Where a copy of another server's file arrives."""
         self.choice_marker = Path(f"{path}.chosen")
@@ -90,43 +99,42 @@ class ReplicaFile:
             raise HistoryDamaged(error.fault, "this server copies it anew from another one") from error
 
     async def standing(self) -> Standing | None:
-        """Return None if the file follows no log."""
+        """Return the file's replication state, or None if the file follows no log."""
         if not self._database.is_open:  # it is damaged, or `replace` has failed
             await self._database.open()
-        return await self._database.read(_standing)
+        return await self._database.read(_read_state)
 
     async def check(self) -> None:
         """Look for damage that can be found without reading the whole file."""
         with self.noting_damage():
             await self._database.check_in_place()
-            await self._database.read(_standing)
+            await self._database.read(_read_state)
 
-    async def begin(self, era: str, place: LogPlace = START) -> None:
-        """Put the file at a place of a log, after all writes that were accepted before."""
+    async def begin(self, era: str, position: LogPlace = START) -> None:
+        """Set the file's era and log position, after all writes that were accepted before."""
 
         def work(connection: sqlite3.Connection) -> None:
             _drop_tables(connection)
-            for table, columns in _TABLES.items():
+            for table, columns in _REPLICATION_TABLES.items():
                 connection.execute(f"CREATE TABLE {table} ({columns})")
-            connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, place.number, place.size))
+            connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, position.number, position.size))
 
         await self._database.write(work)
         self.diverged = False
 
     async def end(self) -> None:
-        """Make it a file that follows no log."""
         await self._database.write(_drop_tables)
 
     async def apply(self, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPlace, list[AppliedPart]]:
-        """Apply those of the numbered entries that follow the file's place, in one transaction. Return the new
-        place."""
-        place, parts = await self._database.write(lambda connection: _apply(connection, entries))
-        self._applied([change for part in parts for change in part.changes])
-        return place, parts
+        """Apply the numbered entries that the file lacks, in one transaction. Return the new position and the applied
+        parts."""
+        position, parts = await self._database.write(lambda connection: _apply(connection, entries))
+        self._on_applied([change for part in parts for change in part.changes])
+        return position, parts
 
     def frozen(self) -> AbstractAsyncContextManager[FrozenFile[Standing | None]]:
-        """Give the file's bytes as they are now."""
-        return self._database.frozen(_standing)
+        """Return a context manager in which the file's bytes can be read without changing."""
+        return self._database.frozen(_read_state)
 
     async def discard_copy(self) -> None:
         """Delete what has arrived of a copy."""
@@ -141,9 +149,9 @@ class ReplicaFile:
         await _delete(self.choice_marker)
 
     async def standing_of_copy(self) -> Standing | None:
-        """Return the standing of the complete copy. If this file is damaged, check the whole copy for damage first."""
+        """Return the state of the downloaded copy. If the own file is damaged, first check every page of the copy."""
         try:
-            return await asyncio.to_thread(inspect, self.incoming, _standing, every_page=bool(self.damage))
+            return await asyncio.to_thread(inspect, self.incoming, _read_state, every_page=bool(self.damage))
         except HistoryDamaged as error:
             raise HistoryError("its file is damaged, too") from error
 
@@ -156,8 +164,9 @@ class ReplicaFile:
         await self.replace(era)
 
     async def replace(self, era: str) -> None:
-        """Put the complete copy of a file of `era` in this one's place. Keep this one as PATH.damaged if it is
-        damaged, or as PATH.old if it may have runs that the copy lacks. Cancelling waits for the end."""
+        """Replace the file with the downloaded copy, which belongs to `era`. The old file is kept as PATH.damaged if it
+        is damaged, or as PATH.old if it may have runs that the copy lacks. A cancellation waits until the swap is
+        done."""
         replacing = asyncio.create_task(self._replace(era))
         try:
             await asyncio.shield(replacing)
@@ -166,49 +175,42 @@ class ReplicaFile:
             raise
 
     async def _replace(self, era: str) -> None:
-        aside = await self._aside(era)
+        backup_path = await self._backup_path(era)
         await self._database.close()
         try:
-            await asyncio.to_thread(self._move, aside)
+            await asyncio.to_thread(self._swap_files, backup_path)
             self.damage, self.diverged = "", False
         except OSError as error:
             raise HistoryError(f"can't replace the history {self._path}: {error}") from error
         finally:
             await self._database.open()
-        self._replaced()
-        if aside:
-            log.warning("the cluster's history has replaced this server's own, which is now in %s", aside)
+        self._on_replaced()
+        if backup_path:
+            log.warning("the cluster's history has replaced this server's own, which is now in %s", backup_path)
 
-    async def _aside(self, era: str) -> str:
+    async def _backup_path(self, era: str) -> str:
         """Return the path under which to keep the file; "" if it has nothing that a file of `era` lacks."""
         if self.damage:
             return f"{self._path}.damaged"
-        standing = await self.standing()
-        foreign = standing is None or standing.era != era or self.diverged
+        state = await self.standing()
+        foreign = state is None or state.era != era or self.diverged
         return f"{self._path}.old" if foreign and await self._database.read(_has_runs) else ""
 
-    def _move(self, aside: str) -> None:
-        """The old file leaves before its write-ahead log, and both before the new file comes. A crash in between leaves
-        no file, so the server copies again."""
+    def _swap_files(self, backup_path: str) -> None:
+        """Remove the old file first, then its write-ahead log, and only then move the copy in. A crash in between
+        leaves no file, so the server downloads a copy again."""
         suffixes = ("", "-wal", "-shm")
-        if aside:
+        if backup_path:
             for suffix in suffixes:
-                Path(aside + suffix).unlink(missing_ok=True)
+                Path(backup_path + suffix).unlink(missing_ok=True)
         for suffix in suffixes:
             old = Path(f"{self._path}{suffix}")
-            if aside and old.exists():
-                old.rename(aside + suffix)
+            if backup_path and old.exists():
+                old.rename(backup_path + suffix)
             old.unlink(missing_ok=True)
-        self._flush_folder()
+        sync_directory(self._path.parent)
         self.incoming.rename(self._path)
-        self._flush_folder()
-
-    def _flush_folder(self) -> None:
-        folder = os.open(self._path.parent, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        sync_directory(self._path.parent)
 
 
 async def _delete(path: Path) -> None:
@@ -218,10 +220,10 @@ async def _delete(path: Path) -> None:
         raise HistoryError(f"can't delete {path}: {error.strerror}") from error
 
 
-# ---- What runs in the database's threads.
+# ---- Functions that run in the database's threads.
 
 
-def _standing(connection: sqlite3.Connection) -> Standing | None:
+def _read_state(connection: sqlite3.Connection) -> Standing | None:
     tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE name LIKE 'log%'")}
     if "log_place" not in tables:
         return None
@@ -236,29 +238,29 @@ def _has_runs(connection: sqlite3.Connection) -> bool:
 
 
 def _drop_tables(connection: sqlite3.Connection) -> None:
-    for table in _TABLES:
+    for table in _REPLICATION_TABLES:
         connection.execute(f"DROP TABLE IF EXISTS {table}")
 
 
 def _apply(connection: sqlite3.Connection, entries: Sequence[tuple[int, bytes]]) -> tuple[LogPlace, list[AppliedPart]]:
-    place = LogPlace(*connection.execute("SELECT number, size FROM log_place").fetchone())
+    position = LogPlace(*connection.execute("SELECT number, size FROM log_place").fetchone())
     applied: list[AppliedPart] = []
     for number, entry in entries:
-        if number > place.number:
+        if number > position.number:
             part = read_part(entry)
-            data = _joined(connection, part)
+            data = _assemble_batch(connection, part)
             changes = [] if data is None else read_batch(data)
-            applied.append(AppliedPart(part, changes, [_make(connection, change) for change in changes]))
-            place = LogPlace(number, place.after(entry).size)
-    connection.execute("UPDATE log_place SET number = ?, size = ?", (place.number, place.size))
+            applied.append(AppliedPart(part, changes, [_apply_change(connection, change) for change in changes]))
+            position = LogPlace(number, position.after(entry).size)
+    connection.execute("UPDATE log_place SET number = ?, size = ?", (position.number, position.size))
     if applied:
-        connection.execute(f"CREATE TABLE IF NOT EXISTS log_last ({_TABLES['log_last']})")
-        last = place.number, place.size, digest(entries[-1][1])
+        connection.execute(f"CREATE TABLE IF NOT EXISTS log_last ({_REPLICATION_TABLES['log_last']})")
+        last = position.number, position.size, digest(entries[-1][1])
         connection.execute("REPLACE INTO log_last (rowid, number, size, digest) VALUES (1, ?, ?, ?)", last)
-    return place, applied
+    return position, applied
 
 
-def _joined(connection: sqlite3.Connection, part: BatchPart) -> bytes | None:
+def _assemble_batch(connection: sqlite3.Connection, part: BatchPart) -> bytes | None:
     """Return the whole batch if this part completes it. Otherwise keep the part."""
     if part.count == 1:
         return part.data
@@ -273,14 +275,14 @@ def _joined(connection: sqlite3.Connection, part: BatchPart) -> bytes | None:
     return b"".join([*(data for (data,) in rows), part.data]) if len(rows) == part.index else None
 
 
-def _make(connection: sqlite3.Connection, change: HistoryChange) -> Result:
-    """Make a change. Every server leaves out an invalid one, or it would stop the log for good."""
+def _apply_change(connection: sqlite3.Connection, change: HistoryChange) -> Result:
+    """Apply one change. Every server skips an invalid change, which would otherwise block the log forever."""
     connection.execute("SAVEPOINT change")
     try:
         result: Result = on_connection(change.apply)(connection)
     except msgspec.MsgspecError:  # a record in this file is damaged
         raise
-    except _INVALID as error:
+    except _INVALID_CHANGE_ERRORS as error:
         connection.execute("ROLLBACK TO change")
         result = HistoryRejected(f"the history can't hold this: {error}")
     connection.execute("RELEASE change")

@@ -1,4 +1,7 @@
-"""Keeps a server's file up to date: from the log if that reaches back far enough, or else from another server."""
+"""Keeps a server's history file up to date: from the replication log if possible, or else with a peer's copy.
+
+Each server publishes its position in the log as a checkpoint, so that entries are only deleted once they are
+applied."""
 
 from __future__ import annotations
 
@@ -13,44 +16,47 @@ from dkronpy.cluster.replication.history.renewal import FileRenewal
 from dkronpy.cluster.replication.history.transfer import Fetch
 from dkronpy.storage.history.contract import HistoryDamaged, HistoryError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.backoff import Backoff
 from dkronpy.util.logs import FirstFailure
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 MARKING = 1.0
-"""Seconds between a server's marks, and between its attempts to trim the log."""
 BEHIND = 30.0
-"""Seconds for which a file may stay behind those of others and still count as whole."""
-PAUSE_FIRST, PAUSE_MAX = 0.1, 10.0
-"""Seconds between attempts while the file can't be written or copied."""
-REPAIR_PAUSE_FIRST, REPAIR_PAUSE_MAX = 5.0, 600.0
-"""Seconds between attempts to replace a damaged file that still takes writes. Each may copy a whole file in vain."""
+"""How long a file may stay behind its peers' files and still count as up to date."""
+PAUSE_FIRST = 0.1
+PAUSE_MAX = 10.0
+REPAIR_PAUSE_FIRST = 5.0
+"""A damaged file that still takes writes is repaired less eagerly: each attempt may copy a whole file in vain."""
+REPAIR_PAUSE_MAX = 600.0
 
 
 class LogFollower:
-    """Sets and clears `whole`. `others` returns the other members' RPC addresses by name."""
+    """Applies the log to the file, and keeps the event `up_to_date` set while the file is complete and current."""
 
     def __init__(
         self,
         history_log: HistoryLog,
         file: ReplicaFile,
         name: str,
-        others: Callable[[], Mapping[str, str]],
-        whole: asyncio.Event,
+        peer_addresses: Callable[[], Mapping[str, str]],
+        up_to_date: asyncio.Event,
     ) -> None:
         self.log = history_log
         self._file = file
         self._name = name
-        self._others = others
-        self._whole = whole
-        self._place: LogPlace | None = None
-        """How far the file is; None if that is unknown, or if the log does not continue from there."""
+        self._peer_addresses = peer_addresses
+        self._up_to_date = up_to_date
+        self._position: LogPlace | None = None
+        """The file's position in the log. It is None if unknown, or if the log does not continue from there."""
         self._behind_since: float | None = None
         self._copying = False
         self._follows = False
-        self._renewal = FileRenewal(history_log, file, others, self._progress)
-        self._next_repair, self._repair_pause = 0.0, REPAIR_PAUSE_FIRST
-        self._unrepaired = ""
+        self._resync = FileRenewal(history_log, file, peer_addresses, self._report_progress)
+        self._next_repair = 0.0
+        self._repair_backoff = Backoff(REPAIR_PAUSE_FIRST, REPAIR_PAUSE_MAX)
+        self._repair_error = ""
         """Why the last attempt to replace a damaged file has failed."""
         self.trouble: HistoryError | None = None
         """Why the file does not follow the log at the moment."""
@@ -65,13 +71,13 @@ class LogFollower:
     @property
     def fault(self) -> str:
         """What is wrong with the file, or nothing."""
-        return self._unrepaired or str(self.trouble or self._file.damage)
+        return self._repair_error or str(self.trouble or self._file.damage)
 
     async def reach(self, number: int) -> None:
         """Wait until the file has the entries up to this number. Raises HistoryError if it can't."""
 
         def reached() -> bool:
-            return self._place is not None and self._place.number >= number
+            return self._position is not None and self._position.number >= number
 
         await self.log.until(lambda: reached() or self.trouble is not None)
         if not reached():
@@ -86,7 +92,8 @@ class LogFollower:
 
     async def follow(self, fetch: Fetch) -> None:
         """Keep the file up to date, until cancelled."""
-        failures, pause = FirstFailure(log), PAUSE_FIRST
+        failures = FirstFailure(log)
+        backoff = Backoff(PAUSE_FIRST, PAUSE_MAX)
         await self.log.until(lambda: self.log.loaded)
         while True:
             try:
@@ -97,108 +104,107 @@ class LogFollower:
                 await asyncio.sleep(RETRY)
             except HistoryError as error:
                 failures.failed("this server's history is not up to date, trying again: %s", error)
-                self._report(error)
-                await asyncio.sleep(pause)
-                pause = min(pause * 2, PAUSE_MAX)
+                self._set_error(error)
+                await asyncio.sleep(backoff.next_delay())
             else:
                 failures.succeeded()
-                pause = PAUSE_FIRST
-                await self.log.until(lambda: self._place != self.log.head or self._repair_due)
+                backoff.reset()
+                await self.log.until(lambda: self._position != self.log.head or self._is_repair_due)
 
     async def _advance(self, fetch: Fetch) -> None:
         """Apply the next entries, or get another file."""
         if self._behind_since is None:
             self._behind_since = time.monotonic()
-        if self._place is not None and self._repair_due:
+        if self._position is not None and self._is_repair_due:
             await self._repair(fetch)
-        if self._place is None:
-            self._place = await self._renewal.place()
-        if self._place is None:
-            self._whole.clear()
-            await self._renew(fetch)
+        if self._position is None:
+            self._position = await self._resync.place()
+        if self._position is None:
+            self._up_to_date.clear()
+            await self._replace_file(fetch)
             return
-        goal = self.log.head
-        if not self.log.may_pass(self._place):
-            self._place = None
+        head = self.log.head
+        if not self.log.may_pass(self._position):
+            self._position = None
             return
-        if self._place < goal:
-            entries = await self.log.read(self._place.number)
-            if not entries or entries[-1][0] != self._place.number + len(entries):
+        if self._position < head:
+            entries = await self.log.read(self._position.number)
+            if not entries or entries[-1][0] != self._position.number + len(entries):
+                # The next entries are no longer in the log, so only a peer's file can fill the gap.
                 await self.log.load()
-                self._renewal.gap, self._place = self._place.number + 1, None
+                self._resync.gap, self._position = self._position.number + 1, None
                 return
-            self._place, applied = await self._file.apply(entries)
-            self.own = next((one for one in reversed(applied) if one.part.server == self._name), self.own)
-        if self._place >= goal:
+            self._position, applied = await self._file.apply(entries)
+            self.own = next((entry for entry in reversed(applied) if entry.part.server == self._name), self.own)
+        if self._position >= head:
             self._behind_since = None
-            self._whole.set()
+            self._up_to_date.set()
         self._follows = True
-        self._report(None)
+        self._set_error(None)
 
     @property
-    def _repair_due(self) -> bool:
+    def _is_repair_due(self) -> bool:
         stuck = isinstance(self.trouble, HistoryDamaged)
         return bool(self._file.damage) and (stuck or time.monotonic() >= self._next_repair)
 
     async def _repair(self, fetch: Fetch) -> None:
         """Replace a damaged file. Until that works, the server uses what is left of it: all servers may have the same
         damage, and jobs must go on."""
-        self._next_repair = time.monotonic() + self._repair_pause
-        self._repair_pause = min(self._repair_pause * 2, REPAIR_PAUSE_MAX)
-        place = self._place
+        self._next_repair = time.monotonic() + self._repair_backoff.next_delay()
+        position = self._position
         try:
-            await self._renew(fetch)
+            await self._replace_file(fetch)
         except HistoryError as error:
             if self._file.damage:  # it is still the same file
-                self._place = place
-            if str(error) != self._unrepaired:
+                self._position = position
+            if str(error) != self._repair_error:
                 log.warning("%s", error)
-            self._unrepaired = str(error)
+            self._repair_error = str(error)
 
-    async def _renew(self, fetch: Fetch) -> None:
-        """Get another file. Meanwhile, this server's mark at the log's start keeps the others from trimming."""
-        self._copying, self._place = True, None
+    async def _replace_file(self, fetch: Fetch) -> None:
+        """Download a peer's file. Meanwhile, a checkpoint at the log's start keeps the peers from trimming the log."""
+        self._copying, self._position = True, None
         try:
             await self.log.mark(self._name, START)
-            await self._renewal.renew(fetch)
-            self._unrepaired = ""
+            await self._resync.renew(fetch)
+            self._repair_error = ""
         finally:
             self._copying = False
             await self._file.discard_copy()
 
-    def _progress(self, progress: str) -> None:
-        self._unrepaired = ""
-        self._report(HistoryError(progress))
+    def _report_progress(self, progress: str) -> None:
+        self._repair_error = ""
+        self._set_error(HistoryError(progress))
 
-    def _report(self, trouble: HistoryError | None) -> None:
-        self.trouble = trouble
+    def _set_error(self, error: HistoryError | None) -> None:
+        self.trouble = error
         self.log.announce()
 
     # ---- the log
 
     async def tend(self) -> None:
-        """Mark how far the file is, trim the log, and notice when the file stays behind or is damaged, until
-        cancelled."""
+        """Regularly write the checkpoint, trim the log, and check the file for lag and damage, until cancelled."""
         await self.log.until(lambda: self.log.loaded)
-        while True:
-            await asyncio.sleep(MARKING)
-            late = self._behind_since is not None and time.monotonic() - self._behind_since > BEHIND
-            if late and any(mark > (self._place or START) for mark in self.log.marks.values()):
-                self._whole.clear()
-            await self._look_for_damage()
-            try:
-                if self._copying:
-                    await self.log.mark(self._name, START)
-                elif self._place != self.log.marks.get(self._name):
-                    await self.log.mark(self._name, self._place)
-                await self.log.trim({self._name, *self._others()})
-            except StoreError as error:  # writers report a log that is too long
-                log.debug("can't trim the history's log, trying again: %s", error)
+        await run_periodically(self._maintain, MARKING, wait_first=True)
+
+    async def _maintain(self) -> None:
+        late = self._behind_since is not None and time.monotonic() - self._behind_since > BEHIND
+        if late and any(checkpoint > (self._position or START) for checkpoint in self.log.marks.values()):
+            self._up_to_date.clear()
+        await self._look_for_damage()
+        try:
+            if self._copying:
+                await self.log.mark(self._name, START)
+            elif self._position != self.log.marks.get(self._name):
+                await self.log.mark(self._name, self._position)
+            await self.log.trim({self._name, *self._peer_addresses()})
+        except StoreError as error:  # writers report a log that is too long
+            log.debug("can't trim the history's log, trying again: %s", error)
 
     async def _look_for_damage(self) -> None:
         try:
             await self._file.check()
-        except HistoryError as error:  # `follow` reports what lasts
+        except HistoryError as error:  # `follow` reports errors that persist
             log.debug("can't check the history's file: %s", error)
         if self._file.damage:
             if await self._file.is_chosen():

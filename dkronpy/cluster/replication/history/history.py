@@ -1,4 +1,4 @@
-"""The history of a server that is alone, or one of several with their own store."""
+"""Provides the history of executions for servers with an embedded store, whether one server runs or several."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ __all__ = ["PATH", "ReplicatedHistory"]
 
 log = logging.getLogger(__name__)
 
-_ABREAST = 32
-"""Jobs whose retention is checked at the same time while changes go through the log."""
+_MAX_CONCURRENT_PRUNES = 32
+"""The number of jobs whose old executions are deleted concurrently while changes go through the log."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Sharing:
+class _LogWorkers:
     """The parts that work on the log of one era."""
 
     log: HistoryLog
@@ -46,11 +46,11 @@ class _Sharing:
 
 
 class ReplicatedHistory(SqliteHistory):
-    """A history in the file `path`. It takes writes after `begin`, `follow` or `end`.
+    """A history in the SQLite file `path`. It accepts writes after `begin_era`, `follow_era` or `continue_alone`.
 
-    Alone, a server writes to its file. Several servers write their changes to a log in the store, and each applies that
-    to its own file. An era is the time from one growth of a single server until a server is alone again. `others`
-    returns the RPC addresses of the store's other members by name, "" where one is unknown."""
+    A single server writes directly to its file. Several servers append their changes to a log in the store, and each
+    applies the log to its own file. An era is the lifetime of one etcd cluster, and has its own log. `peer_addresses`
+    returns the other members' RPC addresses by name, with "" for an unknown address."""
 
     own_index = True
 
@@ -65,19 +65,20 @@ class ReplicatedHistory(SqliteHistory):
         keys: Keys,
     ) -> None:
         super().__init__(path, output_limit=output_limit)
-        self._store_of_log = store
+        self._log_store = store
         self._name = name
-        self._others = others
+        self._peer_addresses = others
         self._keys = keys
-        self._file = ReplicaFile(path, self._database, self._applied, self._replaced)
+        self._file = ReplicaFile(path, self._database, self._on_applied, self._on_replaced)
         self._listeners: list[Callable[[Key], None]] = []
         self._alone = False
-        self._sharing: _Sharing | None = None
-        """Where writes go unless the server is alone."""
-        self._started: _Sharing | None = None
-        """What `run` works on."""
+        self._workers: _LogWorkers | None = None
+        """The workers that accept writes, unless the server is alone."""
+        self._started_workers: _LogWorkers | None = None
+        """The workers that `run` may run. Writes are queued from an earlier moment, while the file is being
+        prepared."""
         self._switched = asyncio.Event()
-        self._working = asyncio.Lock()
+        self._file_lock = asyncio.Lock()
         """Held by whoever applies the log to the file or moves the file to another era."""
         self.whole = asyncio.Event()
         """Set while the file is complete and close to the log's head."""
@@ -85,25 +86,25 @@ class ReplicatedHistory(SqliteHistory):
     @property
     def fault(self) -> str | None:
         """Why the file is not up to date."""
-        if self._sharing is None:
+        if self._workers is None:
             return None
-        if fault := self._sharing.follower.fault:
+        if fault := self._workers.follower.fault:
             return fault
         return None if self.whole.is_set() else "catches up with the history of the other servers"
 
     async def open(self) -> None:
-        """A damaged file is no reason to fail if other servers have the history."""
+        """Open the file. Damage is tolerated if there are peers from which the history can be copied."""
         try:
             await super().open()
         except HistoryDamaged as error:
-            if not self._others():
+            if not self._peer_addresses():
                 raise
             log.warning("%s; this server copies it anew from another one", error.fault)
         await self._file.discard_copy()
 
     async def close(self) -> None:
         self._switch(None)
-        async with self._working:
+        async with self._file_lock:
             await super().close()
 
     # ---- eras
@@ -120,13 +121,14 @@ class ReplicatedHistory(SqliteHistory):
 
     def follow(self, era: str) -> None:
         """Make this server a member of an era. `run` copies the file from another server if that is needed."""
-        if self._sharing is None or self._sharing.log.era != era:
+        if self._workers is None or self._workers.log.era != era:
             self._switch(era)
             self.whole.clear()
         self._start()
 
     def detach(self) -> None:
-        """Forget the log, because this server gives up its store. The next one may have another log of the same era."""
+        """Forget the log, because this server discards its store. The next store may have a different log of the same
+        era."""
         self._switch(None)
         self._file.diverged = False
         self.whole.clear()
@@ -137,43 +139,43 @@ class ReplicatedHistory(SqliteHistory):
         if self._alone:
             return
         self._switch(None)
-        async with self._working:
-            standing = await self._file.standing()
+        async with self._file_lock:
+            state = await self._file.standing()
             try:
-                if standing is not None:
-                    await self._apply_rest(standing)
-                await delete_logs(self._store_of_log)
+                if state is not None:
+                    await self._apply_remaining_entries(state)
+                await delete_logs(self._log_store)
             except StoreError as error:
                 raise HistoryError(f"can't take the history's log out of the store: {error}") from error
-            if standing is not None:
+            if state is not None:
                 await self._file.end()
             self._alone = True
             self.whole.set()
 
-    async def _apply_rest(self, standing: Standing) -> None:
-        rest, number = HistoryLog(self._store_of_log, standing.era), standing.place.number
-        await rest.load()
-        if number < rest.tail.number:
+    async def _apply_remaining_entries(self, state: Standing) -> None:
+        history_log, number = HistoryLog(self._log_store, state.era), state.place.number
+        await history_log.load()
+        if number < history_log.tail.number:
             log.warning("the history lacks what only the other servers have stored while this one was away")
-        while entries := await rest.read(number):
+        while entries := await history_log.read(number):
             await self._file.apply(entries)
             number = entries[-1][0]
 
     def _switch(self, era: str | None, *, alone: bool = False) -> None:
         """Send later writes to the log of an era, to the file, or nowhere."""
-        if self._sharing is not None:
-            self._sharing.writer.stop()
+        if self._workers is not None:
+            self._workers.writer.stop()
             self._switched.set()
-        self._alone, self._sharing, self._started = alone, None, None
-        self._pruner.abreast = 1 if era is None else _ABREAST
+        self._alone, self._workers, self._started_workers = alone, None, None
+        self._pruner.abreast = 1 if era is None else _MAX_CONCURRENT_PRUNES
         if era is not None:
-            history_log = HistoryLog(self._store_of_log, era)
-            follower = LogFollower(history_log, self._file, self._name, self._others, self.whole)
-            self._sharing = _Sharing(history_log, follower, LogWriter(follower, self._name))
+            history_log = HistoryLog(self._log_store, era)
+            follower = LogFollower(history_log, self._file, self._name, self._peer_addresses, self.whole)
+            self._workers = _LogWorkers(history_log, follower, LogWriter(follower, self._name))
 
     def _start(self) -> None:
-        if self._started is not self._sharing:
-            self._started = self._sharing
+        if self._started_workers is not self._workers:
+            self._started_workers = self._workers
             self._switched.set()
 
     async def run(self, dialer: Dialer) -> None:
@@ -182,21 +184,21 @@ class ReplicatedHistory(SqliteHistory):
         try:
             while True:
                 await self._switched.wait()
-                async with self._working, asyncio.TaskGroup() as group:
+                async with self._file_lock, asyncio.TaskGroup() as group:
                     self._switched.clear()
-                    if (sharing := self._started) is None:
+                    if (workers := self._started_workers) is None:
                         continue
                     tasks = [
-                        needed(group, sharing.log.watch(), "watching the history's log"),
-                        needed(group, sharing.follower.follow(fetch), "following the history's log"),
-                        needed(group, sharing.follower.tend(), "trimming the history's log"),
-                        needed(group, sharing.writer.run(), "writing the history's log"),
+                        needed(group, workers.log.watch(), "watching the history's log"),
+                        needed(group, workers.follower.follow(fetch), "following the history's log"),
+                        needed(group, workers.follower.tend(), "trimming the history's log"),
+                        needed(group, workers.writer.run(), "writing the history's log"),
                     ]
                     await self._switched.wait()
                     for task in tasks:
                         task.cancel()
         finally:
-            if self._sharing is not None:
+            if self._workers is not None:
                 self._switch(None)
 
     def handler(self) -> Handler:
@@ -222,31 +224,31 @@ class ReplicatedHistory(SqliteHistory):
     async def _change(self, change: HistoryChange) -> int | None:
         if self._alone:
             return await super()._change(change)
-        return await self._shared().writer.write(change)
+        return await self._require_workers().writer.write(change)
 
     async def catch_up(self) -> None:
         if self._alone:
             return
-        sharing = self._shared()
+        workers = self._require_workers()
         try:
             async with asyncio.timeout(PATIENCE):
-                await sharing.log.load()
-                await sharing.follower.reach(sharing.log.head.number)
+                await workers.log.load()
+                await workers.follower.reach(workers.log.head.number)
         except StoreError as error:
             raise HistoryError(f"can't read the history's log: {error}") from error
         except TimeoutError:
             raise HistoryError("this server's history is still behind those of the others") from None
 
-    def _shared(self) -> _Sharing:
-        if self._sharing is None:
+    def _require_workers(self) -> _LogWorkers:
+        if self._workers is None:
             raise HistoryError("the history is not ready: this server is starting or stopping")
-        return self._sharing
+        return self._workers
 
     def listen(self, grew: Callable[[Key], None]) -> None:
         self._listeners.append(grew)
 
-    def _applied(self, changes: Sequence[HistoryChange]) -> None:
-        """Tell readers of output, and the pruner: this server may lead, now or later."""
+    def _on_applied(self, changes: Sequence[HistoryChange]) -> None:
+        """Notify the readers of live output. Also notify the pruner, because this server may lead, now or later."""
         for change in changes:
             if isinstance(change, RewriteFires):
                 self._pruner.note([change.job])
@@ -256,6 +258,6 @@ class ReplicatedHistory(SqliteHistory):
                     for grew in self._listeners:
                         grew(key)
 
-    def _replaced(self) -> None:
+    def _on_replaced(self) -> None:
         self._pruner.check_all()
         self._indexing = Indexed()

@@ -7,41 +7,35 @@ import logging
 import os
 import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, BinaryIO, Final, TypeVar
 
 import msgspec
-from aiohttp import ClientError, web
+from aiohttp import ClientError
 
 from dkronpy.cluster.replication.history.file import ReplicaFile
-from dkronpy.cluster.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, answer, greet, one_by_one
+from dkronpy.cluster.rpc.channel import Channel, ChannelError, Keys, one_by_one
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.storage.history.contract import HistoryError
 
 log = logging.getLogger(__name__)
 
 PATH: Final = "/lanes/history"
-KIND: Final = "history"
 PIECE = 1 << 20
-"""Bytes of the file in one message."""
 SILENCE = 30.0
-"""Seconds without a message after which either end gives up."""
-_CONNECTING: Final = 5.0
-"""Seconds to reach a server."""
-_AHEAD: Final = 4
-"""Pieces that may be on their way."""
-_FLUSHED: Final = 32
-"""Pieces after which the copy is flushed to the disk. One long flush would hold up the store, which shares it."""
-_SPARE: Final = 16 << 20
-"""Bytes that a copy must leave free."""
+_CONNECT_TIMEOUT_SECONDS: Final = 5.0
+_MAX_CHUNKS_IN_FLIGHT: Final = 4
+_CHUNKS_PER_FLUSH: Final = 32
+"""The copy is flushed often, because one long flush would stall the store, which is on the same disk."""
+_MIN_FREE_BYTES: Final = 16 << 20
 
-# ---- The messages. The receiver sends `FileWanted`, and `PieceStored` for each piece that follows `FileOffer`.
+# ---- The messages. The receiver sends `FileRequest`, and a `ChunkAck` for each chunk that follows `FileOffer`.
 
 
 class FileWanted(msgspec.Struct, frozen=True, tag="wanted"):
-    """Asks for a file of this era that has at least the entries up to `number`."""
+    """Requests a file that follows the replication log named `era`, and has at least the entries up to `number`."""
 
     era: str
     number: int
@@ -63,10 +57,11 @@ class FileRefused(msgspec.Struct, frozen=True, tag="refused"):
     reason: str
 
 
+_ENDPOINT: Final = RpcEndpoint(PATH, FileWanted | PieceStored, FileOffer | FilePiece | FileRefused)
 M = TypeVar("M")
 
 
-class _Talk:
+class _Transfer:
     """A channel whose messages are read one by one."""
 
     def __init__(self, channel: Channel[Any], messages: AsyncGenerator[Any]) -> None:
@@ -83,93 +78,83 @@ class _Talk:
         raise ChannelError(message.reason if isinstance(message, FileRefused) else f"{self.peer} spoke out of turn")
 
 
-@asynccontextmanager
-async def _talking(channel: Channel[Any]) -> AsyncGenerator[_Talk]:
-    async with one_by_one(channel) as messages:
-        yield _Talk(channel, messages)
-
-
 # ---- The sender.
 
 
 def handler(file: ReplicaFile, name: str, keys: Keys) -> Handler:
     """Return the handler of `PATH`. It sends the file to servers that ask for it."""
 
-    async def serve(socket: web.WebSocketResponse) -> None:
-        try:
-            async with _talking(await answer(socket, KIND, name, keys, FileWanted | PieceStored)) as talk:
-                try:
-                    with file.noting_damage():
-                        await _send(talk, file)
-                except HistoryError as error:
-                    talk.send(FileRefused(str(error)))
-                    while True:  # until the receiver has read it and hangs up
-                        await talk.expect(PieceStored)
-        except (ChannelError, TimeoutError) as error:  # the receiver reports it
-            log.debug("a peer did not copy the history: %r", error)
+    async def serve(channel: Channel[Any]) -> None:
+        async with one_by_one(channel) as messages:
+            transfer = _Transfer(channel, messages)
+            try:
+                with file.noting_damage():
+                    await _send(transfer, file)
+            except HistoryError as error:
+                transfer.send(FileRefused(str(error)))
+                while True:  # Closing would drop the queued refusal, so wait until the receiver hangs up.
+                    await transfer.expect(PieceStored)
 
-    return websocket_handler(serve, max_msg_size=MAX_FRAME)
+    return _ENDPOINT.channel_handler(name, keys, serve)
 
 
-async def _send(talk: _Talk, file: ReplicaFile) -> None:
-    wanted = await talk.expect(FileWanted)
+async def _send(transfer: _Transfer, file: ReplicaFile) -> None:
+    request = await transfer.expect(FileWanted)
     if file.damage or file.diverged:
         raise HistoryError("its file is damaged" if file.damage else "its file does not fit the log")
     async with file.frozen() as frozen:
-        if frozen.state is None or frozen.state.era != wanted.era or frozen.state.place.number < wanted.number:
+        if frozen.state is None or frozen.state.era != request.era or frozen.state.place.number < request.number:
             raise HistoryError("it lacks the cluster's history, too")
-        talk.send(FileOffer(frozen.size))
+        transfer.send(FileOffer(frozen.size))
         starts = range(0, frozen.size, PIECE)
         for number, start in enumerate(starts):
-            if number >= _AHEAD:
-                await talk.expect(PieceStored)
-            talk.send(FilePiece(await frozen.read(start, min(PIECE, frozen.size - start))))
-    for _ in starts[:_AHEAD]:
-        await talk.expect(PieceStored)
-    log.info("%s has copied the history from this server", talk.peer)
+            if number >= _MAX_CHUNKS_IN_FLIGHT:
+                await transfer.expect(PieceStored)
+            transfer.send(FilePiece(await frozen.read(start, min(PIECE, frozen.size - start))))
+    for _ in starts[:_MAX_CHUNKS_IN_FLIGHT]:
+        await transfer.expect(PieceStored)
+    log.info("%s has copied the history from this server", transfer.peer)
 
 
 # ---- The receiver.
 
 Progress = Callable[[int, int], None]
-"""Takes the bytes that have arrived, and those of the whole file."""
+"""A callback that gets the number of received bytes and the size of the file."""
 Fetch = Callable[[str, FileWanted, Path, Progress], Awaitable[None]]
-"""`fetch` with its first arguments."""
+"""The function `fetch` with its first three arguments bound."""
 
 
 async def fetch(
-    dialer: Dialer, name: str, keys: Keys, address: str, wanted: FileWanted, path: Path, progress: Progress
+    dialer: Dialer, name: str, keys: Keys, address: str, request: FileWanted, path: Path, progress: Progress
 ) -> None:
-    """Copy the file of the server at `address` to `path`, durably. Raises HistoryError, and then leaves a part."""
+    """Copy the file of the server at `address` to `path`, durably. A HistoryError may leave a partial file behind."""
     try:
         async with (
-            asyncio.timeout(_CONNECTING) as connecting,
-            dialer.connect(address, PATH, longest=MAX_FRAME) as socket,
+            _ENDPOINT.connect(dialer, name, keys, address, timeout_seconds=_CONNECT_TIMEOUT_SECONDS) as channel,
+            one_by_one(channel) as messages,
         ):
-            connecting.reschedule(None)
-            async with _talking(await greet(socket, KIND, name, keys, FileOffer | FilePiece | FileRefused)) as talk:
-                talk.send(wanted)
-                await _receive(talk, path, progress)
+            channel.send(request)
+            await _receive(_Transfer(channel, messages), path, progress)
     except TimeoutError as error:
         raise HistoryError("it does not answer") from error
     except (ChannelError, ClientError, OSError) as error:
         raise HistoryError(str(error)) from error
 
 
-async def _receive(talk: _Talk, path: Path, progress: Progress) -> None:
-    size = (await talk.expect(FileOffer)).size
-    if (lacking := size + _SPARE - shutil.disk_usage(path.parent).free) > 0:
-        raise HistoryError(f"its {megabytes(size)} MB don't fit: free {megabytes(lacking)} MB in {path.parent}")
+async def _receive(transfer: _Transfer, path: Path, progress: Progress) -> None:
+    size = (await transfer.expect(FileOffer)).size
+    if (missing_bytes := size + _MIN_FREE_BYTES - shutil.disk_usage(path.parent).free) > 0:
+        raise HistoryError(f"its {megabytes(size)} MB don't fit: free {megabytes(missing_bytes)} MB in {path.parent}")
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as copy:
-        arrived = pieces = 0
-        while arrived < size:
-            progress(arrived, size)
-            data = (await talk.expect(FilePiece)).data
+        received = chunks = 0
+        while received < size:
+            progress(received, size)
+            data = (await transfer.expect(FilePiece)).data
             if not data:
                 raise HistoryError("its file is shorter than it should be")
-            talk.send(PieceStored())
-            arrived, pieces = arrived + len(data), pieces + 1
-            await asyncio.to_thread(_write, copy, data, flush=arrived >= size or not pieces % _FLUSHED)
+            transfer.send(PieceStored())
+            received, chunks = received + len(data), chunks + 1
+            await asyncio.to_thread(_write, copy, data, flush=received >= size or not chunks % _CHUNKS_PER_FLUSH)
 
 
 def _write(copy: BinaryIO, data: bytes, *, flush: bool) -> None:

@@ -1,4 +1,4 @@
-"""Writes a server's changes of the history to the log: in order, and together with those that are waiting."""
+"""Appends a server's changes of the history to the replication log, in order and in batches."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from dkronpy.storage.history.contract import HistoryError, HistoryFull
 from dkronpy.storage.store.contract import StoreError, StoreFull
 
 PATIENCE = 10.0
-"""Seconds that an entry may take to get into the store and into the file."""
+"""How long an entry may take to reach both the store and this server's file."""
 GATHER = 0.025
-"""Seconds between short batches with several runs. More are likely to follow, and each batch costs every server two
-flushes to its disk."""
-_SHORT: Final = 32_768
+"""The pause after a small batch with several runs. More runs are likely to follow, and each batch costs every server
+two disk flushes."""
+_SMALL_BATCH_BYTES: Final = 32_768
 
 
 @dataclass(frozen=True, slots=True)
-class _Waiting:
-    """A packed change, the number of its executions, and the future that its caller awaits."""
+class _PendingChange:
+    """An encoded change, the number of its executions, and the future that its caller awaits."""
 
     data: bytes
     runs: int
@@ -37,19 +37,19 @@ class LogWriter:
         self._follower = follower
         self._log = follower.log
         self._name = name
-        self._waiting: deque[_Waiting] = deque()
+        self._pending: deque[_PendingChange] = deque()
         """Changes stay here until they have a result."""
         self._wake = asyncio.Event()
         self._stopped = False
 
     async def write(self, change: HistoryChange) -> int | None:
-        """Return the change's result once it is in the store and in this server's file. It is made even if the caller
-        is cancelled. After a HistoryError it may still be made, but never after a later one."""
+        """Return the change's result once the change is in the store and in this server's file. Cancelling does not
+        withdraw the change. After a HistoryError it may still be applied, but never after a later change."""
         if self._stopped:
             raise HistoryError("the history no longer takes writes")
         future: asyncio.Future[int | None] = asyncio.get_running_loop().create_future()
         runs = len(change.executions) if isinstance(change, WriteRuns) else 0
-        self._waiting.append(_Waiting(packed(change), runs, future))
+        self._pending.append(_PendingChange(packed(change), runs, future))
         self._wake.set()
         return await future
 
@@ -65,31 +65,34 @@ class LogWriter:
             self._wake.clear()
             while batch := self._next_batch():
                 try:
-                    results = await self._write_batch([waiting.data for waiting in batch])
+                    results = await self._write_batch([pending.data for pending in batch])
                 except HistoryError as error:
                     self._fail(error)
                     continue
-                if self._stopped:  # which has failed the batch
+                if self._stopped:  # `stop` has already failed the batch's futures.
                     break
                 for result in results:
-                    _resolve(self._waiting.popleft().future, result)
-                if sum(waiting.runs for waiting in batch) > 1 and sum(len(waiting.data) for waiting in batch) < _SHORT:
+                    _resolve(self._pending.popleft().future, result)
+                if (
+                    sum(pending.runs for pending in batch) > 1
+                    and sum(len(pending.data) for pending in batch) < _SMALL_BATCH_BYTES
+                ):
                     await asyncio.sleep(GATHER)
 
-    def _next_batch(self) -> list[_Waiting]:
+    def _next_batch(self) -> list[_PendingChange]:
         """Return the first changes without a result: one, and as many more as fit into an entry."""
-        batch: list[_Waiting] = []
+        batch: list[_PendingChange] = []
         size = 0
-        for waiting in self._waiting:
-            size += len(waiting.data)
+        for pending in self._pending:
+            size += len(pending.data)
             if batch and size > PART_BYTES:
                 break
-            batch.append(waiting)
+            batch.append(pending)
         return batch
 
     def _fail(self, error: HistoryError) -> None:
-        while self._waiting:
-            _resolve(self._waiting.popleft().future, error)
+        while self._pending:
+            _resolve(self._pending.popleft().future, error)
 
     async def _write_batch(self, changes: Sequence[bytes]) -> Sequence[Result]:
         results: Sequence[Result] = ()
@@ -98,7 +101,7 @@ class LogWriter:
                 async with asyncio.timeout(PATIENCE):
                     results = await self._write_part(part)
             except TimeoutError:
-                raise HistoryError(self._delay()) from None
+                raise HistoryError(self._explain_timeout()) from None
             except StoreError as error:
                 kind = HistoryFull if isinstance(error, StoreFull) else HistoryError
                 raise kind(f"can't write to the history's log: {error}") from error
@@ -112,12 +115,12 @@ class LogWriter:
             await self._log.until(lambda: self._follower.settled and not self._log.full)
             self._follower.check()  # repeated writes would only fill the log
             await self._follower.reach(await self._log.append(entry))
+            # If the store's response was lost, another server's entry may have taken the number. Then try again.
             own = self._follower.own
             if own is not None and (own.part.batch, own.part.index) == (part.batch, part.index):
                 return own.results
 
-    def _delay(self) -> str:
-        """Return why an entry takes too long."""
+    def _explain_timeout(self) -> str:
         if not self._log.full:
             return f"the store has not taken a write to the history within {PATIENCE:g} s"
         return "the history's log is full, because other servers don't keep up: see their /health"

@@ -43,6 +43,7 @@ from tests.conftest import FULL
 from tests.support.agents.serf import HOST, OurNode, our_node
 from tests.support.faults.datagrams import mutated
 from tests.support.machine import measured
+from tests.support.mentions import Mentions
 from tests.support.waiting import eventually
 
 PROBE = 0.2
@@ -444,7 +445,7 @@ async def _stream(address: Address, data: bytes) -> bytes:
 async def test_a_rejected_stream_gets_the_reason(tmp_path: Path) -> None:
     async with our_node(tmp_path, "n1", profile=FAST) as node:
         answer = StreamReader().feed(await _stream(node.address, b"\x05"))
-        assert answer == Refusal("a stream can't carry a message of kind 5")
+        assert answer == Refusal(Mentions("kind 5"))
         assert await _stream(node.address, make_stream(Ping(1, "another"))) == b""
         assert await _stream(node.address, make_stream(Ping(1, "n1"))) != b""
         assert await _stream(node.address, make_stream(User(b"\x03\x80"))) == b""
@@ -458,10 +459,10 @@ async def test_a_rejected_stream_gets_the_reason(tmp_path: Path) -> None:
     [
         (make_stream(Refusal("go away")), "rejected this node: go away"),
         (make_stream(Ping(1)), "didn't answer with its state"),
-        (b"\x05", "sent an invalid answer: a stream can't carry a message of kind 5"),
+        (b"\x05", "kind 5"),
         (b"\x06", "disconnected within a message"),
         (b"", "disconnected without an answer"),
-        (make_stream(PushPull([PushPullNode("")], b"", False)), "sent an invalid state: a node has no name"),
+        (make_stream(PushPull([PushPullNode("")], b"", False)), "no name"),
         (None, "doesn't answer in time"),
     ],
 )

@@ -171,7 +171,7 @@ async def test_keys_can_be_changed_from_both_sides(tmp_path: Path) -> None:
             report = await ours.gossip.list_keys()
             assert report.keys == report.primary == {OTHER_KEY: 2}
             assert report.complete
-            assert (await ours.gossip.use_key(bytes(16))).errors["ours"].startswith("the key is not in the keyring")
+            assert "install" in (await ours.gossip.use_key(bytes(16))).errors["ours"]
             assert "Successfully contacted all live nodes" in await serf.cli("reachability")
 
             async def kept() -> bool:

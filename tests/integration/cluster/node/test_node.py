@@ -15,9 +15,9 @@ import pytest
 
 from dkronpy.cluster.leader.connections import LocalSession, keep_local_session
 from dkronpy.cluster.leader.sessions import Session
-from dkronpy.cluster.node import node as node_module
+from dkronpy.cluster.node import reporter
 from dkronpy.cluster.node.execution_report import ExecutionReport
-from dkronpy.cluster.node.node import PART, Node, StaleEpoch
+from dkronpy.cluster.node.node import Node, StaleEpoch
 from dkronpy.cluster.rpc.channel import MAX_FRAME, MAX_QUEUE
 from dkronpy.core.model.nodes.order import (
     START_LEASE,
@@ -228,7 +228,7 @@ async def test_new_executors_need_a_new_session(node: Node) -> None:
 
 
 async def test_results_follow_as_the_history_takes_them(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node_module, "RESULTS", 100_000)
+    monkeypatch.setattr(reporter, "MAX_BACKLOG_BYTES_IN_FLIGHT", 100_000)
     keys = [order(group).key for group in range(500)]
     for key in keys:
         ended = Ended(key, State.SUCCESS, 1, 2, 0, data="x" * 8000)
@@ -252,7 +252,7 @@ async def test_a_session_begins_with_small_messages_however_much_the_node_has(
         ended = Ended(key, State.SUCCESS, 1, 2, 0, size=8000, tail=bytes(8000))
         node._executions[key] = ExecutionReport(8000, started=1, ended=ended)
     for key in keys[2000:]:
-        node._executions[key] = ExecutionReport(PART, started=1)
+        node._executions[key] = ExecutionReport(reporter.OUTPUT_PART_BYTES, started=1)
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     sizes = [len(msgspec.msgpack.encode(message)) for message in messages]
@@ -301,7 +301,7 @@ async def test_an_order_that_has_run_before_gets_what_is_known_of_its_result(nod
     node.receive(Orders(node.spool, (order(1),)))
     assert await received(messages, Ended, 2) == [first, first]
     node.receive(ResultsStored((order(1).key,)))
-    await eventually(lambda: not node._acks)
+    await eventually(lambda: not node._reporter._acks)
     node.receive(Orders(node.spool, (order(1),)))
     again = cast("Ended", (await received(messages, Ended, 3))[2])
     assert (again.state, again.error, again.declined) == (State.SUCCESS, RECALLED, False)

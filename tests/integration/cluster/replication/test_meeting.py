@@ -27,5 +27,5 @@ async def test_a_copy_waits_for_a_busy_original_whose_port_is_open():
         )
         await check_original(here, "s1")
         original.listen()
-        with pytest.raises(ReplicationError, match="is a copy of its data directory"):
+        with pytest.raises(ReplicationError, match=r"copy.*--node-name"):
             await check_original(here, "s1")

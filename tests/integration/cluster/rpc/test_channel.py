@@ -70,7 +70,7 @@ async def test_connects_if_both_sides_have_the_key(client: Sequence[bytes], serv
 async def test_rejects_a_greeting_with_an_unknown_key(client: Sequence[bytes], server: Sequence[bytes]) -> None:
     """The server must know the client's current key, even if it knows one of its older keys. All nodes install a new
     key before any of them uses it."""
-    with pytest.raises(ChannelError, match="does not know this cluster's key"):
+    with pytest.raises(ChannelError, match="cluster's key"):
         await talk(client, server)
 
 

@@ -43,7 +43,7 @@ async def test_a_node_leaves_on_request() -> None:
 @pytest.mark.parametrize(
     ("path", "name", "key", "reason"),
     [
-        (leaving.PATH, "a1", bytes(16), "does not know this cluster's key"),
+        (leaving.PATH, "a1", bytes(16), "--encrypt"),
         (leaving.PATH, "a2", KEY, "is a1"),
         ("/other", "a1", KEY, "its release is too old"),
     ],

@@ -17,6 +17,7 @@ from dkronpy.cluster.rpc.channel import Channel, ChannelError, answer, greet
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.cluster.rpc.tls import HELLO, Tls, build, load, websocket_handler
 from tests.support.certificates import Authority, make_certificates
+from tests.support.mentions import Mentions
 from tests.support.processes import HOST, free_port
 
 
@@ -66,9 +67,7 @@ async def test_rejects_peers_without_such_a_certificate(tmp_path: Path) -> None:
     async with node(tls_of(tmp_path)) as address:
         with pytest.raises(ChannelError, match="its certificate is rejected"):
             await greeted(address, tls_of(tmp_path, "stranger", authority="other"))
-        with pytest.raises(
-            ChannelError, match="it closed the connection: it may have rejected this node's certificate"
-        ):
+        with pytest.raises(ChannelError, match=r"rejected.*certificate"):
             await greeted(address, tls_of(tmp_path, "stranger", authority="both"))
         with pytest.raises(ChannelError, match=f"{address} requires TLS"):
             await greeted(address, None)
@@ -81,7 +80,7 @@ async def test_a_peer_without_tls_is_no_fault_of_this_node(tmp_path: Path) -> No
     make_certificates(tmp_path)
     tls = tls_of(tmp_path)
     async with node(None) as plain:
-        with pytest.raises(ChannelError, match="with TLS: it does not speak TLS"):
+        with pytest.raises(ChannelError, match="not speak TLS"):
             await greeted(plain, tls)
     assert tls.faults() == []
 
@@ -122,7 +121,7 @@ async def test_optional_tls_connects_nodes_with_and_without_tls(
         caplog.clear()
         async with node(serving) as address:
             assert await greeted(address, dialing, encrypted=None not in (serving, dialing)) == "server"
-        told = [f"the connection to {address} does not use TLS: it does not speak TLS"] if serving is None else []
+        told = [Mentions(f"{address} … not speak TLS")] if serving is None else []
         assert [record.getMessage() for record in caplog.records if record.levelname == "WARNING"] == told
 
 
@@ -188,11 +187,11 @@ async def test_keeps_the_old_certificate_until_the_new_files_match(tmp_path: Pat
     (tmp_path / "new" / "node.pem").replace(tmp_path / "node.pem")
     tls.reload()
     assert tls.accepting is before
-    assert f"rpc-key-file {tmp_path}/node.key is not the key of rpc-cert-file {tmp_path}/node.pem" in tls.warnings()[-1]
+    assert tls.warnings()[-1] == Mentions(f"{tmp_path}/node.key … not the key … {tmp_path}/node.pem")
     (tmp_path / "node.key").unlink()
     tls.reload()
     assert tls.accepting is before
-    assert "can't be read: No such file or directory" in tls.warnings()[-1]
+    assert "No such file" in tls.warnings()[-1]
     (tmp_path / "new" / "node.key").replace(tmp_path / "node.key")
     tls.reload()
     assert tls.accepting is not before

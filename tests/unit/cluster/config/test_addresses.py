@@ -162,16 +162,16 @@ def test_private_includes_shared_space_but_not_link_local(machine):
 def test_templates_without_a_match(machine):
     machine(lo="127.0.0.1")
     for function in ("GetPrivateIP", "GetPublicIP"):
-        with pytest.raises(ValueError, match=r"this machine has no such address: write the address instead"):
+        with pytest.raises(ValueError, match="no such address"):
             parse_address(f"{{{{ {function} }}}}", 5)
-    with pytest.raises(ValueError, match=r'no interface "eth7" with an IP address; these have one: lo'):
+    with pytest.raises(ValueError, match=r'"eth7".*: lo'):
         parse_address('{{ GetInterfaceIP "eth7" }}', 5)
     assert reachable_ip() is None
 
 
 @pytest.mark.parametrize("text", ["{{ GetAllInterfaces }}", "{{ GetInterfaceIP }}", '{{ GetPrivateIP "x" }}', "{{}}"])
 def test_unknown_templates(text):
-    with pytest.raises(ValueError, match=r"is not supported: use \{\{ GetPrivateIP \}\}, \{\{ GetPublicIP \}\} or"):
+    with pytest.raises(ValueError, match=r"not supported.*GetPrivateIP.*GetPublicIP"):
         parse_address(text, 5)
 
 

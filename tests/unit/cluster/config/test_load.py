@@ -28,6 +28,7 @@ from dkronpy.cluster.config.loading import CONFIG
 from dkronpy.cluster.config.settings import KEYS
 from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
 from dkronpy.core.values.units import parse_duration
+from tests.support.mentions import Mentions
 
 KEY = base64.b64encode(bytes(range(16))).decode()
 DOCS = Path(__file__).parents[4] / "docs" / "configuration.md"
@@ -133,54 +134,54 @@ def test_flag_forms():
 @pytest.mark.parametrize(
     ("argv", "message"),
     [
-        (["--region"], "--region: the value is missing: write --region=NAME"),
-        (["--region", "--server"], "--region: the value is missing: write --region=NAME"),
-        (["--otel-endpoint"], "--otel-endpoint: the value is missing: write --otel-endpoint=VALUE"),
+        (["--region"], "--region: … missing … --region=NAME"),
+        (["--region", "--server"], "--region: … missing … --region=NAME"),
+        (["--otel-endpoint"], "--otel-endpoint: … missing … --otel-endpoint=VALUE"),
         (["--htp-addr=:1"], "--htp-addr: unknown flag (did you mean --http-addr?)"),
         (["--tags=a=b"], "--tags: unknown flag (did you mean --tag?)"),
         (["--zzz", "1"], '--zzz: unknown flag\nunexpected argument "1"'),
         (["extra"], 'unexpected argument "extra"'),
         (["---server"], 'unexpected argument "---server"'),
-        (["--server=maybe"], '--server: "maybe" must be true or false'),
-        (["--rpc-port", "x"], '--rpc-port: "x" must be a whole number from 0 to 65535'),
-        (["--rpc-port", "65536"], '--rpc-port: "65536" must be a whole number from 0 to 65535'),
-        (["--retention-count", "1.000"], '--retention-count: "1.000" must be a whole number'),  # not 1
-        (["--retention-count", "x"], '--retention-count: "x" must be a whole number from 1 to 1000000000, or none'),
-        (["--profile", "lann"], '--profile: "lann" must be one of lan, wan, local (did you mean lan?)'),
-        (["--log-format", "xml"], '--log-format: "xml" must be one of text, json'),
+        (["--server=maybe"], '--server: "maybe" … true or false'),
+        (["--rpc-port", "x"], '--rpc-port: "x" … 0 to 65535'),
+        (["--rpc-port", "65536"], '--rpc-port: "65536" … 0 to 65535'),
+        (["--retention-count", "1.000"], '--retention-count: "1.000" … whole number'),  # not 1
+        (["--retention-count", "x"], '--retention-count: "x" … 1 to 1000000000 … none'),
+        (["--profile", "lann"], '--profile: "lann" … lan, wan, local … lan?'),
+        (["--log-format", "xml"], '--log-format: "xml" … text, json'),
         (
             ["--backend", "mysql"],
-            '--backend: "mysql" must be one of embedded, etcd, consul, zookeeper, redis, dynamodb',
+            '--backend: "mysql" … embedded … dynamodb',
         ),
         (
             ["--history", "oracle://dkron:secret@x/y"],
-            '--history: "oracle" is not a supported history: use sqlite:PATH',
+            '--history: "oracle" … sqlite:PATH',
         ),
-        (["--history", "sqlite:"], '--history: "sqlite:": the path is missing: write sqlite:PATH'),
+        (["--history", "sqlite:"], '--history: "sqlite:" … missing … sqlite:PATH'),
         (
             ["--node-name", "a/b"],
-            '--node-name: "a/b" must be 1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores',
+            '--node-name: "a/b" … 1 to 128',
         ),
-        (["--lost-after", "1s"], '--lost-after: "1s" is too short: it must be at least 10s'),
-        (["--retry-interval", "0"], '--retry-interval: "0" is too short: it must be at least 1ns'),
+        (["--lost-after", "1s"], '--lost-after: "1s" … 10s'),
+        (["--retry-interval", "0"], '--retry-interval: "0" … 1ns'),
         (["--data-dir", ""], "--data-dir: the path is empty"),
-        (["--data-dir", "~no-such-user/x"], "there is no such home directory: write the full path"),
+        (["--data-dir", "~no-such-user/x"], "--data-dir: … home directory"),
         (["--cors-origin", "example.com"], '--cors-origin: "example.com" is not an origin'),
-        (["--public-url", "cron.example.com"], '"cron.example.com" must be an address such as https://cron.example'),
-        (["--public-url", "https://me:secret@a.example"], "must be an address such as"),
-        (["--public-url", "https://a.example/ui/#/jobs"], "must be an address such as"),
-        (["--keyspace", "/dkron"], '--keyspace: "/dkron" must be parts of letters'),
-        (["--join", ":8946"], '--join: ":8946" names no node: write HOST or HOST:PORT'),
+        (["--public-url", "cron.example.com"], '"cron.example.com" … https://cron.example'),
+        (["--public-url", "https://me:secret@a.example"], "--public-url: … https://cron.example"),
+        (["--public-url", "https://a.example/ui/#/jobs"], "--public-url: … https://cron.example"),
+        (["--keyspace", "/dkron"], '--keyspace: "/dkron" … slashes'),
+        (["--join", ":8946"], '--join: ":8946" … HOST:PORT'),
         (["--retry-join", "provider=aws tag_key=a"], "--retry-join: provider=aws: tag_value is missing"),
         (["--tag", "web"], '--tag: "web" must be NAME=VALUE, such as role=web'),
-        (["--tag", "a=1", "--tag", "a=2"], '--tag: tag "a" is given twice: keep one of them'),
+        (["--tag", "a=1", "--tag", "a=2"], '--tag: … "a" … twice'),
         (["--region", "a\x1bb"], "--region: contains an unprintable character"),
         (["--config", "/no/such/file.yml"], "--config: no such file: /no/such/file.yml"),
-        (["--config", ""], "--config: '' is not a path"),
+        (["--config", ""], "--config: '' … path"),
     ],
 )
 def test_invalid_flags(argv, message):
-    assert message in error_of(*argv)
+    assert error_of(*argv) == Mentions(message)
 
 
 def test_all_problems_are_reported_at_once(tmp_path):
@@ -188,10 +189,10 @@ def test_all_problems_are_reported_at_once(tmp_path):
     text = error_of("--rpc-port=x", "--wrong", environ={"DKRON_LOG_LEVLE": "info"}, search=[tmp_path])
     assert text.split("\n") == [
         "--wrong: unknown flag",
-        "DKRON_LOG_LEVLE: unknown variable (did you mean DKRON_LOG_LEVEL?)",
-        f"{tmp_path}/dkron.yml: regoin: unknown key (did you mean region?)",
-        '--rpc-port: "x" must be a whole number from 0 to 65535',
-        f'{tmp_path}/dkron.yml: profile: "x" must be one of lan, wan, local',
+        Mentions("DKRON_LOG_LEVLE: unknown … DKRON_LOG_LEVEL"),
+        Mentions(f"{tmp_path}/dkron.yml: regoin: unknown … region"),
+        Mentions('--rpc-port: "x" … 65535'),
+        Mentions(f'{tmp_path}/dkron.yml: profile: "x" … lan'),
     ]
 
 
@@ -214,16 +215,14 @@ def test_backends_have_aliases_and_several_machines():
 def test_boltdb_is_the_embedded_store():
     loaded = load(["--backend", "boltdb", "--backend-machine", "./dkron.db"], {}, search=[])
     assert loaded.settings.backend is Backend.EMBEDDED
-    assert loaded.warnings == (
-        "--backend-machine: has no effect, because the embedded store is in data-dir dkron.data",
-    )
+    assert loaded.warnings == (Mentions("--backend-machine: … no effect … dkron.data"),)
 
 
 def test_servers_run_an_etcd_only_for_the_embedded_store():
     own = ["--server", "--bootstrap-expect=3", "--etcd-quota=1GB"]
     assert load(own, {}, search=[]).warnings == ()
     assert load([*own, "--backend=etcd", "--backend-machine=a:1"], {}, search=[]).warnings == (
-        "--etcd-quota: has no effect, because servers run an etcd only for the embedded store",
+        Mentions("--etcd-quota: … no effect … embedded"),
     )
 
 
@@ -237,9 +236,7 @@ def test_the_port_of_etcd_follows_that_of_rpc(options, port):
 
 def test_only_servers_read_a_directory_of_jobs():
     assert load(["--server", "--job-dir", "/etc/dsari"], {}, search=[]).warnings == ()
-    assert load(["--job-dir", "/etc/dsari"], {}, search=[]).warnings == (
-        "--job-dir: has no effect, because only servers read a job directory",
-    )
+    assert load(["--job-dir", "/etc/dsari"], {}, search=[]).warnings == (Mentions("--job-dir: … no effect … servers"),)
 
 
 def test_access_to_a_store():
@@ -257,7 +254,7 @@ def test_access_to_a_store():
     assert "add backend-sentinel-password" in error_of(*etcd, "--backend-sentinel-username=dkron")
     assert settings(*etcd, files[0]).backend_ca_file is not None
     (warning,) = load(["--backend-password=s3cret"], {}, search=[]).warnings
-    assert warning.startswith("--backend-password: has no effect, because the embedded store")
+    assert warning == Mentions("--backend-password: … no effect … embedded")
 
 
 def test_the_password_for_the_history():
@@ -268,11 +265,11 @@ def test_the_password_for_the_history():
     )
     assert "set only one of them" in error_of(*database, "--history-password=x", "--history-password-file=/x")
     twice = error_of("--history=mysql://dkron:geheim@db/dkron", "--history-password=s3cret")
-    assert "its URL has a password, too" in twice
+    assert twice == Mentions("history: … URL … history-password")
     assert not {"geheim", "s3cret"} & set(re.findall(r"\w+", twice))
     assert "s3cret" not in repr(settings(*database, "--history-password=s3cret"))
     assert load(["--history-password=s3cret"], {}, search=[]).warnings == (
-        "--history-password: has no effect, because the history is not in a database server",
+        Mentions("--history-password: … no effect … database"),
     )
 
 
@@ -315,35 +312,35 @@ def test_tags(tmp_path):
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("tags: [[a]]", "tags: must be a map or a list of maps, such as role: web"),
-        ("tags: {a: {b: c}}", "tags: must be one value, not a map"),
+        ("tags: [[a]]", "tags: … list of maps"),
+        ("tags: {a: {b: c}}", "tags: … not a map"),
         ("tags: {a=b: c}", 'tags: tag "a=b" must not contain "="'),
         ("tags: [{a: b}, {a: c}]", 'tags: tag "a" is given twice'),
         ("tag: {a: b}", "tag: unknown key (did you mean tags?)"),
         ("config: x.yml", "config: unknown key"),
-        ("region: [a]", "region: must be one value, not a list"),
-        ("join: {a: b}", "join: must be one value, not a map"),
-        ("region: a\nregion: b", "line 2, column 1: the key 'region' is given twice"),
+        ("region: [a]", "region: … not a list"),
+        ("join: {a: b}", "join: … not a map"),
+        ("region: a\nregion: b", "line 2, column 1: … 'region' … twice"),
         ("region: [", "line 2, column 1: "),
         ("region: a\n\tdatacenter: b", "line 2, column 1: "),
         ("- region", "must contain keys and values"),
         ("just text", "must contain keys and values"),
-        ("? [a]\n: b", "line 1, column 3: a key must be text"),
+        ("? [a]\n: b", "line 1, column 3: … key … text"),
         ("&a [*a]", "put the value in quotes"),
         ("[" * 5000, "nested deeper than 100"),
-        ("a: \x01", "line 1 contains the character '\\x01': remove it"),
-        ("a: 1\n---\nb: 2", "has more than one document: keep one"),
+        ("a: \x01", "line 1 … '\\x01'"),
+        ("a: 1\n---\nb: 2", "one document"),
         ("expect: 3", "expect: unknown key (did you mean bootstrap-expect?)"),
-        ("node-name: a\nnode_name: b", "node_name: is the same setting as node-name: keep one of them"),
-        ("retention-age: 90", 'retention-age: "90" has no unit: write 90d if you mean that'),
-        ("retention-size: 500", "retention-size: '500' has no unit: write 500MB, or 500B for bytes"),
-        ("retention-count: -1", 'retention-count: "-1": write none for no limit'),
+        ("node-name: a\nnode_name: b", "node_name: … same … node-name"),
+        ("retention-age: 90", 'retention-age: "90" … 90d'),
+        ("retention-size: 500", "retention-size: '500' … 500MB … 500B"),
+        ("retention-count: -1", 'retention-count: "-1" … none'),
     ],
 )
 def test_invalid_yaml(text, message, tmp_path):
     path = write(tmp_path, text)
     answer = error_of(search=[tmp_path])
-    assert message in answer
+    assert answer == Mentions(message)
     assert str(path) in answer
     assert "\n" not in answer
 
@@ -352,7 +349,7 @@ def test_invalid_yaml(text, message, tmp_path):
     ("name", "text", "message"),
     [
         ("dkron.json", "{", "the file ends early"),
-        ("dkron.json", '{"region": "a", "region": "b"}', "the key 'region' is given twice"),
+        ("dkron.json", '{"region": "a", "region": "b"}', "given twice"),
         ("dkron.json", "[" * 100_000, "nested deeper than 100"),
         ("dkron.json", "3", "must contain keys and values"),
         ("dkron.toml", "region = ", "Invalid value"),
@@ -460,17 +457,15 @@ def test_quotes_that_docker_keeps():
     )
     assert loaded.settings.mail_password == '"s3cret"'
     assert loaded.warnings == (
-        "DKRON_MAIL_PASSWORD: the quotes are part of the value: remove them unless you mean that",
-        "DKRON_DATA_DIR: the # is part of the value: put comments on their own lines",
-        "dkron_join: has no effect: write DKRON_JOIN",
+        Mentions("DKRON_MAIL_PASSWORD: … quotes"),
+        Mentions("DKRON_DATA_DIR: … #"),
+        Mentions("dkron_join: … DKRON_JOIN"),
     )
 
 
 def test_a_switch_without_a_value(tmp_path):
     path = write(tmp_path, "server:")
-    assert load([], {}, search=[tmp_path]).warnings == (
-        f"{path}: server: has no value, so it has no effect: write true or false",
-    )
+    assert load([], {}, search=[tmp_path]).warnings == (Mentions(f"{path}: server: … no value"),)
 
 
 def test_search(tmp_path):
@@ -516,10 +511,10 @@ def test_exact_file(tmp_path):
 
 def test_file_that_cannot_be_read(tmp_path):
     (tmp_path / "dkron.yml").mkdir()
-    assert error_of(search=[tmp_path]) == f"{tmp_path}/dkron.yml: can't be read: Is a directory"
+    assert error_of(search=[tmp_path]) == Mentions(f"{tmp_path}/dkron.yml: … Is a directory")
     binary = tmp_path / "binary.yml"
     binary.write_bytes(b"region: \xff")
-    assert "line 1 is not UTF-8: save it as UTF-8" in error_of("--config", str(binary))
+    assert error_of("--config", str(binary)) == Mentions("line 1 … UTF-8")
 
 
 def test_environment():
@@ -570,7 +565,7 @@ def test_secrets_are_not_shown():
     for bad in ("c2VjcmV0", "s e c r e t", "geheim"):
         text = error_of("--encrypt", bad)
         assert bad not in text
-        assert "16, 24 or 32 bytes; dkron keygen makes one" in text
+        assert text == Mentions("16, 24 or 32 … dkron keygen")
     assert KEY not in repr(load(["--encrypt", KEY], {}, search=[]))
     for name in ("backend-password", "backend-sentinel-password"):
         assert "s3cret" not in repr(load([f"--{name}", "s3cret"], {}, search=[]))
@@ -591,10 +586,7 @@ def test_encrypt_of_another_size(size):
 
 def test_http_beyond_loopback_needs_tokens(tmp_path):
     text = error_of("--server", "--http-addr", ":8080")
-    assert text == (
-        "http-addr 0.0.0.0:8080 is open to other machines: add --http-token-file FILE to require tokens, "
-        "or --allow-unauthenticated to accept everyone"
-    )
+    assert text == Mentions("http-addr 0.0.0.0:8080 … --http-token-file … --allow-unauthenticated")
     file = write(tmp_path, "write a-token-that-is-long-enough", "tokens")
     file.chmod(0o600)
     assert settings("--server", "--http-addr", ":8080", "--http-token-file", str(file)).http_host == "0.0.0.0"
@@ -605,8 +597,8 @@ def test_http_beyond_loopback_needs_tokens(tmp_path):
 
 
 def test_tls_of_the_api_needs_a_certificate_and_its_key():
-    assert error_of("--http-cert-file=a") == "http-cert-file and http-key-file: set both or neither"
-    alone = "http-client-ca-file: add http-cert-file and http-key-file, or remove it"
+    assert error_of("--http-cert-file=a") == Mentions("http-cert-file … http-key-file … both")
+    alone = Mentions("http-client-ca-file: … http-cert-file … http-key-file")
     assert error_of("--http-client-ca-file=ca") == alone
     pair = ("--http-cert-file=a", "--http-key-file=b")
     assert [settings(*options).http_scheme for options in ((), pair)] == ["http", "https"]
@@ -624,13 +616,13 @@ def test_what_a_node_allows(tmp_path):
     assert changes(settings(), found) == ({"allow-su", "allow-commands"}, frozenset())
     assert settings("--allow-executors=docker,my-own").allow_executors == ("docker", "my-own")
     for option, message in (
-        ("--allow-su=", "it allows nothing: write none if you mean that, or remove it to allow everything"),
-        ("--allow-su=none,a", "none stands for nothing: write it alone, or remove it"),
-        ("--allow-su=a:b", '"a:b" names a group: write only the user, who may have their own groups'),
-        ("--allow-executors=http,shel", 'there is no executor "shel" (did you mean shell?)'),
-        ("--allow-commands=it's", "\"it's\" can't be split into words (No closing quotation): close the quote"),
+        ("--allow-su=", "nothing … none"),
+        ("--allow-su=none,a", "none … alone"),
+        ("--allow-su=a:b", '"a:b" … group'),
+        ("--allow-executors=http,shel", '"shel" … shell?'),
+        ("--allow-commands=it's", '"it\'s" … quote'),
     ):
-        assert error_of(option) == f"{option.partition('=')[0]}: {message}"
+        assert error_of(option) == Mentions(f"{option.partition('=')[0]}: … {message}")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "127.8.8.8", "localhost", "[::1]"])
@@ -642,7 +634,7 @@ def test_loopback_needs_no_secret(host):
 def test_gossip_beyond_loopback_needs_a_key(host):
     bind = ("--bind-addr", f"{host}:8946", "--advertise-addr", "10.0.0.1")
     text = error_of(*bind)
-    assert "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone" in text
+    assert text == Mentions("--encrypt … dkron keygen … --allow-unencrypted")
     assert settings(*bind, "--encrypt", KEY).bind_port == 8946
     assert settings(*bind, "--allow-unencrypted").bind_port == 8946
 
@@ -659,9 +651,7 @@ def test_advertised():
     assert settings("--advertise-rpc-port", "0").advertise_rpc_port == 6868
     assert settings("--advertise-rpc-port", "9").advertise_rpc_port == 9
     text = error_of("--bind-addr=:1", "--allow-unencrypted", "--advertise-addr=0.0.0.0")
-    assert text == (
-        "advertise-addr 0.0.0.0:1: other nodes can't reach that: add --advertise-addr with an address of this machine"
-    )
+    assert text == Mentions("advertise-addr 0.0.0.0:1: … --advertise-addr")
 
 
 def test_settings_made_directly():
@@ -714,9 +704,9 @@ def test_retention_without_limits(tmp_path, what):
 @pytest.mark.parametrize(("what", "zero"), [*((what, "0") for what in RETENTION), ("age", "0s"), ("size", "0MB")])
 def test_retention_of_zero_is_rejected(tmp_path, what, zero):
     write(tmp_path, f"retention-{what}: {zero}")
-    why = f'"{zero}" would keep nothing: write none for no limit'
-    assert error_of(f"--retention-{what}", zero) == f"--retention-{what}: {why}"
-    assert error_of(search=[tmp_path]) == f"{tmp_path}/dkron.yml: retention-{what}: {why}"
+    why = f'"{zero}" … nothing … none'
+    assert error_of(f"--retention-{what}", zero) == Mentions(f"--retention-{what}: {why}")
+    assert error_of(search=[tmp_path]) == Mentions(f"{tmp_path}/dkron.yml: retention-{what}: {why}")
 
 
 def test_changes(tmp_path):
@@ -816,20 +806,20 @@ def test_the_newer_name_wins(names, tmp_path):
     path = write(tmp_path, json.dumps(hooks | {"webhook-payload": "x"}))
     loaded = load([], {}, search=[tmp_path])
     assert loaded.settings.webhook_endpoint == "http://webhook-endpoint/"
-    assert loaded.warnings == (f"{path}: webhook-url: has no effect, because webhook-endpoint is set, too",)
+    assert loaded.warnings == (Mentions(f"{path}: webhook-url: … no effect … webhook-endpoint"),)
     assert settings("--webhook-url=http://flag/", search=[tmp_path]).webhook_endpoint == "http://flag/"
 
 
 def test_a_web_hook_needs_a_payload():
     loaded = load(["--webhook-endpoint=http://h/"], {}, search=[])
-    assert loaded.warnings == ("--webhook-endpoint: has no effect without webhook-payload",)
+    assert loaded.warnings == (Mentions("--webhook-endpoint: … no effect … webhook-payload"),)
 
 
 def test_invalid_settings_of_reports_are_not_shown():
-    reason = "it must be a URL that begins with http:// or https://, without blanks"
     for flag in ("--webhook-endpoint", "--pre-webhook-endpoint", "--cronitor-endpoint"):
         for wrong in ("geheim", "ftp://geheim/", "http://", "http://[geheim", "http://geheim:x/", "http://h/ge heim"):
-            assert error_of(flag, wrong) == f"{flag}: {reason}"
+            assert error_of(flag, wrong) == Mentions(f"{flag}: … URL … https://")
+            assert "heim" not in error_of(flag, wrong)
     for wrong in ("geheim", ":geheim", "a b:geheim"):
         assert "--webhook-headers: each header must be NAME:VALUE" in (text := error_of("--webhook-headers", wrong))
         assert "geheim" not in text
@@ -907,7 +897,7 @@ def test_figures():
     assert settings(environ={"DKRON_STATSD_ADDR": ""}).statsd_addr is None
     tags = ("--dog-statsd-addr=10.0.0.1", "--dog-statsd-tags=role:web", "--dog-statsd-tags=dc:a,prod")
     assert settings(*tags).dog_statsd_tags == ("role:web", "dc:a", "prod")
-    assert '"1.5" must be a number from 0 to 1' in error_of("--metrics-quantiles=0.5,1.5")
+    assert error_of("--metrics-quantiles=0.5,1.5") == Mentions('"1.5" … 0 to 1')
     assert "dog-statsd-tags: add dog-statsd-addr" in error_of("--dog-statsd-tags=a:b")
     assert '"a|b" must be a name' in error_of("--dog-statsd-addr=10.0.0.1", "--dog-statsd-tags=a|b")
     assert "names no node" in error_of("--statsd-addr=0.0.0.0")

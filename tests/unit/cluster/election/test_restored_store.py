@@ -81,7 +81,9 @@ def test_a_former_leader_that_restarts_does_not_keep_the_runs_from_being_written
         await asyncio.sleep(5)
 
         for server in servers.servers.values():
-            server.leadership._unable = lambda: None  # a watch of etcd outlasts a short outage, so the election stands
+            server.leadership._why_ineligible = lambda: (
+                None
+            )  # a watch of etcd outlasts a short outage, so the election stands
         terms = len(servers.terms)
         await servers.restore(snapshot, revision, downtime=downtime)
         await asyncio.sleep(delay)

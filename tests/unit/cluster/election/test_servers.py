@@ -32,7 +32,7 @@ async def part(servers: Servers) -> Server:
     """Let Raft elect a server other than the leader, and return the leader."""
     leader = await servers.wait_for_leader()
     other = next(server for server in servers.servers.values() if server is not leader)
-    other.leadership._returned = now()  # it hands the election back to the leader a second later
+    other.leadership._raft_transferred_at = now()  # it hands the election back to the leader a second later
     late_heartbeats(other)
     await servers.until(lambda: other.election.raft.elected, 0.1)
     return leader
@@ -43,7 +43,7 @@ def late_heartbeats(server: Server) -> None:
     election = server.election.raft
     elected = election._nodes.get(election.leader)
     if elected is not None:  # otherwise this server is elected, or none is
-        election._ask_at_once(elected, {"type": "timeout_now", "term": election.term})
+        election._request_votes_now(elected, {"type": "timeout_now", "term": election.term})
 
 
 def test_a_server_whose_watch_is_stuck_neither_follows_the_leader_nor_replaces_it() -> None:

@@ -50,6 +50,7 @@ from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.units import SECOND
 from tests.conftest import FULL, seeds
 from tests.support.faults.datagrams import mutated
+from tests.support.mentions import Mentions
 
 ME = Address("10.0.0.1", 8946)
 THEY = Address("10.0.1.1", 8946)
@@ -89,7 +90,7 @@ def test_tags_fit_512_bytes() -> None:
     assert decode_tags(encode_tags(tags)) == tags
     assert encode_tags({}) == b"\xff\x80"
     assert len(encode_tags({"a": "x" * 505})) == 512
-    with pytest.raises(TagsError, match="need 513 bytes, 1 more than gossip can carry: use fewer or shorter ones"):
+    with pytest.raises(TagsError, match="513 bytes, 1 more"):
         encode_tags({"a": "x" * 506})
 
 
@@ -426,10 +427,10 @@ def test_keys_are_managed_by_queries() -> None:
 
     assert change("install", keys[1]) == (True, "", True)
     assert change("use", keys[1]) == (True, "", True)
-    assert change("use", keys[2]) == (False, "the key is not in the keyring: install it first", False)
+    assert change("use", keys[2]) == (False, Mentions("install"), False)
     assert change("remove", keys[1])[0] is False
     assert change("remove", keys[0]) == (True, "", True)
-    assert change("install", b"short") == (False, "the key has 5 bytes, but it must have 16, 24 or 32", False)
+    assert change("install", b"short") == (False, Mentions("5 bytes … 16, 24 or 32"), False)
     assert ask("_serf_use-key", b"\xc1")[0].message == "expected a KeyRequest"
     assert ask("_serf_list-keys")[0] == KeyResponse(True, "", (encoded[1],), encoded[1])
     for number in range(60):

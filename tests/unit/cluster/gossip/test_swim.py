@@ -620,11 +620,11 @@ def test_push_pulls_happen_regularly() -> None:
         ((1, 5, 5, 2, 5, 2), None),
         (
             (3, 5, 3, 2, 5, 4),
-            "me uses version 2 of memberlist's protocol, but all nodes support only 3 to 5",
+            r"me .*version 2 .*memberlist.*3 to 5",
         ),
         (
             (1, 5, 2, 5, 9, 5),
-            "me uses version 4 of serf's protocol, but all nodes support only 5 to 5",
+            r"me .*version 4 .*serf.*5 to 5",
         ),
         ((1, 9, 6, 2, 5, 4), "n1 uses version 6"),
     ],

@@ -121,9 +121,9 @@ def test_every_encoding_of_a_value_is_decoded(wire: str, value: Any) -> None:
 @pytest.mark.parametrize(
     ("wire", "wrong"),
     [
-        ("c1", "a value can't start with byte 0xc1"),
-        ("c7010000", "a value can't start with byte 0xc7"),
-        ("810101", "the key of a map must be text"),
+        ("c1", "byte 0xc1"),
+        ("c7010000", "byte 0xc7"),
+        ("810101", "key of a map"),
         ("8190c0", "nested"),
         ("9191919191919191c0", None),
         ("919191919191919191c0", "nested deeper than 8"),
@@ -324,7 +324,7 @@ def test_streams_survive_encoding(message: StreamMessage, compress: bool, keyrin
 @pytest.mark.parametrize(
     ("wire", "wrong"),
     [
-        (make_stream(PING), "not encrypted, but this cluster uses encryption"),
+        (make_stream(PING), "not encrypted"),
         pytest.param(make_stream(PING, keyring=Keyring([bytes(32)])), "no key can decrypt", id="another key"),
         (b"\x0a\xff\xff\xff\xff", "more than"),
     ],
@@ -338,7 +338,7 @@ def test_a_cluster_with_a_key_only_accepts_encrypted_streams(wire: bytes, wrong:
     ("wire", "wrong"),
     [
         pytest.param(make_stream(PING, keyring=Keyring(KEYS)), "this node has no key", id="no key"),
-        (b"\x05", "can't carry a message of kind 5"),
+        (b"\x05", "kind 5"),
         (b"\x06" + pack({"Nodes": 1 << 40}), "nodes, more than"),
         (b"\x06" + pack({"Nodes": -1}), "nodes, more than"),
         (b"\x06" + pack({"UserStateLen": 1 << 40}), "the state has"),

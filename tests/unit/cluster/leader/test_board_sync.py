@@ -152,7 +152,7 @@ async def test_edits_that_the_watch_missed_are_read() -> None:
 
 
 async def test_other_tasks_go_on_while_a_board_loads_and_their_edits_reach_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(board_sync, "_SLICE", 1)
+    monkeypatch.setattr(board_sync, "_JOBS_PER_YIELD", 1)
     async with leading() as bench:
         resources = bench.leader._resources
         for number in range(50):

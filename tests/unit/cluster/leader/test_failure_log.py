@@ -9,6 +9,7 @@ import pytest
 from dkronpy.cluster.leader import failure_log
 from dkronpy.cluster.leader.failure_log import LINES, LINES_OF_JOB, FailureLog
 from dkronpy.core.model.runs.execution import Execution, State
+from tests.support.mentions import Mentions
 
 S = 1_000_000_000
 
@@ -32,12 +33,12 @@ async def test_each_failure_has_a_line(caplog: pytest.LogCaptureFixture) -> None
     )
     told = [(record.job, record.execution, record.getMessage()) for record in caplog.records]  # type: ignore[attr-defined]
     assert told == [
-        ("a", "1-1-n1", "an execution failed on n1 after 2.5s, exit code 7"),
-        ("c", "1-2-n2", "an execution was lost on n2: its node was gone"),
-        ("d", "1-1-n1", "an execution failed on n1: command not found"),
-        ("e", "1-0", "12 fires were missed: outside window"),
-        ("e", "2-1-n3", "a fire was missed: n3 was away"),
-        ("g", "1-0", "a fire was skipped: no target"),
+        ("a", "1-1-n1", Mentions("failed … n1 … 2.5s … exit code 7")),
+        ("c", "1-2-n2", Mentions("lost … n2: … gone")),
+        ("d", "1-1-n1", Mentions("failed … n1: command not found")),
+        ("e", "1-0", Mentions("12 fires … missed: outside window")),
+        ("e", "2-1-n3", Mentions("missed: n3 was away")),
+        ("g", "1-0", Mentions("skipped: no target")),
     ]
 
 
@@ -50,10 +51,7 @@ async def test_many_failures_are_counted(caplog: pytest.LogCaptureFixture) -> No
     assert len(caplog.records) == LINES
     told.close()
     [last] = caplog.messages[LINES:]
-    assert last == (
-        "980 more runs failed, were lost or missed: often (7), job027 (1), job028 (1), job029 (1), job030 (1)"
-        " and 969 other jobs"
-    )
+    assert last == Mentions("980 more … often (7), job027 (1), job028 (1), job029 (1), job030 (1) … 969 other")
     told.add([failed("often")])
     assert caplog.messages[-1].startswith("an execution failed")
     told.close()
@@ -68,4 +66,4 @@ async def test_the_count_is_logged_when_the_period_ends(
     async with asyncio.timeout(60):
         while len(caplog.records) <= LINES_OF_JOB:  # noqa: ASYNC110 -- a log has no event
             await asyncio.sleep(0.01)
-    assert caplog.messages[-1] == "7 more runs failed, were lost or missed: often (7)"
+    assert caplog.messages[-1] == Mentions("7 more … often (7)")

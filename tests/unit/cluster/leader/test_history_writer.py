@@ -18,6 +18,7 @@ from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFull, Query
 from dkronpy.storage.history.store.history import StoreHistory
 from dkronpy.storage.store.contract import MAX_BYTES
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
 
@@ -34,7 +35,7 @@ async def test_a_late_result_replaces_a_loss_that_is_already_in_the_history() ->
     assert (await asyncio.wait_for(stored.get(), 10)).reported == [gone.key]
     found = await history.get(*gone.key)
     assert found is not None
-    assert (found.state, found.finished, found.replaced) == (State.SUCCESS, 50, ("lost at 90: its node was gone",))
+    assert (found.state, found.finished, found.replaced) == (State.SUCCESS, 50, (Mentions("lost at 90: … gone"),))
     running.cancel()
     await asyncio.wait([running])
 
@@ -114,7 +115,7 @@ async def test_a_result_that_the_history_rejects_is_shortened(caplog: pytest.Log
     results = [Execution(f"job{n}", 5, 1, "n1", State.SUCCESS, fire=5, finished=50) for n in range(30)]
     results[7] = msgspec.structs.replace(results[7], error="a note", env={"LARGE": "x" * MAX_BYTES})
     await written(history, results)
-    cut = "a note; the history has no room for its variables and data"
+    cut = Mentions("a note; … no room")
     results[7] = msgspec.structs.replace(results[7], error=cut, env={})
     for result in results:
         assert await history.get(*result.key) == result

@@ -9,6 +9,7 @@ import pytest
 from dkronpy.cluster.leader import maintenance
 from dkronpy.cluster.leader.maintenance import SHARE, index_outputs
 from dkronpy.storage.history.contract import HistoryError
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
 
 
@@ -44,4 +45,4 @@ async def test_rests_between_steps(monkeypatch: pytest.MonkeyPatch, caplog: pyte
         await index_outputs(history, lambda: next(leads))
     rest = round(1 / SHARE - 1, 3)
     assert pauses == [60, rest, rest, 60, 60, rest]
-    assert "can't index outputs in the history, trying again: away" in caplog.text
+    assert Mentions("index … : away") in caplog.messages

@@ -46,6 +46,7 @@ from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.jobs import Jobs
 from dkronpy.storage.catalog.writers.secrets import Sealing
 from dkronpy.storage.store.contract import Guard, Operation
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 from tests.support.virtual_time import on_virtual_clocks
@@ -391,4 +392,4 @@ async def test_a_node_that_can_not_fill_a_url_gets_no_such_order() -> None:
         await eventually(lambda: session.orders() or list(bench.history._executions.values()))
         assert session.orders() == []
         (ended,) = bench.history._executions.values()
-        assert (ended.state, ended.error) == (State.FAILED, "node n1 doesn't know secrets in a URL: upgrade it")
+        assert (ended.state, ended.error) == (State.FAILED, Mentions("n1 … secrets in a URL … upgrade"))

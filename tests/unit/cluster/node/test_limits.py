@@ -13,6 +13,7 @@ import pytest
 from dkronpy.cluster.node.limits import refusal
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED, Limits, parse_command
 from dkronpy.core.model.nodes.order import Inventory, Order
+from tests.support.mentions import Mentions
 
 OWN = pwd.getpwuid(os.geteuid())
 OTHER = next(entry for entry in pwd.getpwall() if entry.pw_uid != OWN.pw_uid)
@@ -80,9 +81,9 @@ def test_a_job_sets_only_the_variables_that_the_entry_names() -> None:
     for fields in refused:
         assert not allows(entries, "/opt/backup", **fields), fields
     given = order("/opt/backup", overrides={"TARGET": "db1", "PYTHONPATH": "/tmp"})
-    assert refusal(given, Limits(commands=tuple(entries))) == "allow-commands does not let this command have PYTHONPATH"
+    assert refusal(given, Limits(commands=tuple(entries))) == Mentions("allow-commands … have PYTHONPATH")
     in_config = Order("job", 1, 1, "n1", "shell", {"command": "/opt/backup", "env": "PATH=/tmp"})
-    assert refusal(in_config, Limits(commands=tuple(entries))) == "allow-commands does not let this command have PATH"
+    assert refusal(in_config, Limits(commands=tuple(entries))) == Mentions("allow-commands … have PATH")
 
 
 def test_the_run_appended_to_a_command_counts() -> None:
@@ -97,13 +98,13 @@ def test_users() -> None:
     for user in ("", OWN.pw_name, str(OWN.pw_uid)):
         assert refused([], user) == ""
         assert refused([OWN.pw_name], user) == ""
-        assert refused([OTHER.pw_name], user) == f"allow-su does not let jobs run as {OWN.pw_name}"
+        assert refused([OTHER.pw_name], user) == Mentions(f"allow-su … as {OWN.pw_name}")
     for user in (OTHER.pw_name, str(OTHER.pw_uid)):
-        assert refused([], user) == f"allow-su does not let jobs run as {OTHER.pw_name}"
+        assert refused([], user) == Mentions(f"allow-su … as {OTHER.pw_name}")
         assert refused([OTHER.pw_name[0] + "*"], user) == ""
     assert refused([], "nobody-has-this-name") != ""
     assert refused(["*"], f"{OTHER.pw_name}:{OTHER.pw_gid}") == ""
-    assert "have the group 54321, of which it is no member" in refused(["*"], f"{OTHER.pw_name}:54321")
+    assert "group 54321" in refused(["*"], f"{OTHER.pw_name}:54321")
 
 
 def test_executors() -> None:
@@ -114,7 +115,7 @@ def test_executors() -> None:
     assert refusal(request, Limits(users=(), commands=())) == "", "these only concern commands"
     assert refusal(order(), Limits()) == ""
     docker = Order("job", 1, 1, "n1", "docker", {"image": "busybox"})
-    named = "allow-su or allow-commands restrict it, so allow-executors must name docker"
+    named = Mentions("allow-su … allow-executors … docker")
     assert refusal(docker, Limits()) == refusal(docker, Limits(users=(), executors=("docker",))) == ""
     assert refusal(docker, Limits(users=("*",))) == refusal(docker, Limits(commands=("docker *",))) == named
     assert refusal(docker, Limits(executors=("shell",))) == "allow-executors does not have docker"

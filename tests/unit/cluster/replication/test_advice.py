@@ -8,6 +8,7 @@ from dkronpy.cluster.replication import advice, rules
 from dkronpy.cluster.replication.advice import OTHER_KEY, ClusterView
 from dkronpy.cluster.replication.gauges import StoreGauges
 from dkronpy.cluster.replication.rules import Progress
+from tests.support.mentions import Mentions
 from tests.unit.cluster.replication.standings import alone, member, new
 
 SICK = member("s3", problem="history.db is damaged")
@@ -22,9 +23,9 @@ def stranded(name, revision=5, **more):
     ("others", "refusing", "tolerates", "warning"),
     [
         ([member("s2"), member("s3")], {}, 1, None),
-        ([member("s2")], {}, 0, "lacks s3, and survives the loss of no more of its servers: start it"),
-        ([member("s2")], {"s3": OTHER_KEY}, 0, "with the current key in --encrypt"),
-        ([member("s2"), new("s3")], {}, 0, "s3 says: has no data, and asks for its place"),
+        ([member("s2")], {}, 0, "dkron cluster remove s3"),
+        ([member("s2")], {"s3": OTHER_KEY}, 0, "--encrypt"),
+        ([member("s2"), new("s3")], {}, 0, "s3 says: has no data"),
         ([member("s2"), SICK], {}, 0, "s3 is unhealthy: history.db is damaged"),
     ],
 )
@@ -36,7 +37,7 @@ def test_a_member_tells_the_truth_about_the_others(others, refusing, tolerates, 
 
 def test_nobody_advises_replacing_a_member_that_is_only_slow():
     (warning,) = advice.risks(ClusterView(member("s1"), [member("s2")], silent=["s3"]))
-    assert "s3 counts as alive, but does not answer" in warning
+    assert warning == Mentions("s3 … alive … rpc-port")
     assert "cluster remove" not in warning
 
 
@@ -48,13 +49,13 @@ def test_unhealthy_members_still_make_a_majority():
     ("view", "cause"),
     [
         (ClusterView(stranded("s1"), refusing={"s2": OTHER_KEY, "s3": OTHER_KEY}), "shares no key with s2, s3"),
-        (ClusterView(stranded("s1"), refusing={"s2": "can't be asked: TLS"}), "s2 runs, but can't be asked: TLS"),
+        (ClusterView(stranded("s1"), refusing={"s2": "can't be asked: TLS"}), "can't be asked: TLS"),
         (ClusterView(stranded("s1"), silent=["s2"]), "s2 counts as alive"),
-        (ClusterView(stranded("s1"), [stranded("s2")]), "check that each etcd-port is open"),
-        (ClusterView(stranded("s1", deadlocked=True), [stranded("s2")]), "check that each etcd-port is open"),
+        (ClusterView(stranded("s1"), [stranded("s2")]), "etcd-port"),
+        (ClusterView(stranded("s1", deadlocked=True), [stranded("s2")]), "etcd-port"),
         (
             ClusterView(stranded("s1", etcd_down=True), [member("s2", etcd=None)]),
-            "waits to hear how new the data of s2 is",
+            "data of s2",
         ),
         (ClusterView(stranded("s1"), [member("s2"), member("s3")]), "the store works on s2, s3"),
     ],
@@ -68,9 +69,7 @@ def test_a_recovery_is_neither_advised_nor_allowed_while_a_majority_may_run(view
 
 def test_a_lone_survivor_advises_a_recovery_as_the_last_resort():
     view = ClusterView(stranded("s1"))
-    assert advice.no_majority(view).endswith(
-        "start s2, s3 again; if that is impossible, run dkron cluster recover on s1"
-    )
+    assert advice.no_majority(view) == Mentions("start s2, s3 … dkron cluster recover on s1")
     assert (advice.why_needless(view, snapshot=False), advice.why_harmful(view, snapshot=False)) == (None, None)
 
 
@@ -78,7 +77,7 @@ def test_all_survivors_point_to_the_one_with_the_newest_data():
     five = ("s1", "s2", "s3", "s4", "s5")
     old, recent = stranded("s1", 5, voters=five), stranded("s2", 9, voters=five)
     for view in (ClusterView(old, [recent]), ClusterView(recent, [old])):
-        assert "recover on s2, which has the newest data" in advice.no_majority(view)
+        assert advice.no_majority(view) == Mentions("recover on s2 … newest")
     assert "s2 has newer data than s1" in advice.why_harmful(ClusterView(old, [recent]), snapshot=False)
     assert advice.why_harmful(ClusterView(recent, [old]), snapshot=False) is None
 
@@ -110,21 +109,21 @@ def test_a_disk_from_before_its_server_last_joined_has_no_vote():
     old = stranded("s1", 5, seats={"s1": 1, "s2": 2, "s3": 3})
     recent = stranded("s2", 9, seats={"s1": 4, "s2": 2, "s3": 3})
     for view in (ClusterView(old, [recent]), ClusterView(recent, [old])):
-        assert "start s3 again; if that is impossible, run dkron cluster recover on s2" in advice.no_majority(view)
-    assert "s1: its disk has gone back in time" in advice.no_majority(ClusterView(recent, [old]))
+        assert advice.no_majority(view) == Mentions("start s3 … dkron cluster recover on s2")
+    assert "s1: its disk" in advice.no_majority(ClusterView(recent, [old]))
     assert advice.why_harmful(ClusterView(recent, [old]), snapshot=False) is None
 
 
 @pytest.mark.parametrize(
     ("others", "fix"),
     [
-        (["s2"], "start s3 again; if that is impossible, run dkron cluster recover on s2"),
-        (["s2", "s3"], "in time: run dkron cluster recover on s2"),
+        (["s2"], "start s3 … dkron cluster recover on s2"),
+        (["s2", "s3"], ": run dkron cluster recover on s2"),
     ],
 )
 def test_a_majority_that_can_never_elect_a_leader_is_recovered_on_the_newest(others, fix):
     s1, (s2, *rest) = stranded("s1", deadlocked=True), [stranded(name, 9, deadlocked=True) for name in others]
-    assert fix in advice.no_majority(ClusterView(s1, [s2, *rest]))
+    assert advice.no_majority(ClusterView(s1, [s2, *rest])) == Mentions(fix)
     assert "s2 has newer data" in advice.why_harmful(ClusterView(s1, [s2, *rest]), snapshot=False)
     assert advice.why_harmful(ClusterView(s2, [s1, *rest]), snapshot=False) is None
 

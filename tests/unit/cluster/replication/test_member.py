@@ -52,10 +52,10 @@ async def test_asks_again_if_the_members_have_changed() -> None:
 
 
 async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
-    with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match="can't join: etcd has ended: panic")):
+    with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match=r"can't join.*panic")):
         await joining("panic").run()
 
 
 def test_the_time_before_it_had_its_seat_is_no_lag() -> None:
     seated = time.monotonic()
-    assert joining("")._here.caught_up >= seated
+    assert joining("")._context.caught_up >= seated

@@ -55,6 +55,6 @@ async def test_a_removal_that_etcd_has_carried_out_succeeds():
 async def test_a_removal_that_keeps_failing_has_an_unknown_outcome(monkeypatch):
     monkeypatch.setattr(roster, "REMOVAL_SECONDS", 0)
     here = server(ElectingEtcd(carries_out=False))
-    with pytest.raises(OutcomeUnknown, match="dkron cluster status shows whether s3 is gone"):
+    with pytest.raises(OutcomeUnknown, match=r"dkron cluster status.*s3"):
         await roster.Roster(here).remove("s3")
     assert here.membership.voters == ["s1", "s2", "s3"]

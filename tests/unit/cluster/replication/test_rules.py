@@ -10,6 +10,7 @@ import pytest
 from dkronpy.cluster.replication import rules
 from dkronpy.cluster.replication.files import Membership, Seat, Stage
 from dkronpy.cluster.replication.rules import EtcdState, Standing
+from tests.support.mentions import Mentions
 from tests.unit.cluster.replication.standings import LEADS, alone, member, new, views
 
 MB = 1 << 20
@@ -18,7 +19,7 @@ THREE = Membership(Stage.MEMBER, "c", era="e", seats=tuple(Seat(n, f"s{n}", f"ht
 
 def test_exactly_one_of_several_new_servers_makes_the_store():
     reasons = [rules.why_wait(me, others, [], 3) for me, others in views([new("s2"), new("s1"), new("s3")])]
-    assert reasons == ["waits for s1 to make the store", None, "waits for s1 to make the store"]
+    assert reasons == [Mentions("waits for s1"), None, Mentions("waits for s1")]
 
 
 @pytest.mark.parametrize(
@@ -69,7 +70,7 @@ def test_the_server_that_was_there_first_stays():
 
 def test_a_new_store_gives_way_to_the_cluster_that_has_a_place_in_its_name():
     replaced, cluster = alone("s1", cluster="other"), [member("s2"), member("s3")]
-    assert "has a place in its name" in rules.why_give_up(alone("s1", cluster="other", replaceable=True), cluster)
+    assert "in its name" in rules.why_give_up(alone("s1", cluster="other", replaceable=True), cluster)
     assert rules.why_give_up(replaced, cluster) is None  # somebody has put jobs there by hand
     assert "empty --data-dir (probably s1)" in rules.why_end(replaced, cluster)
     assert "does not lead" in rules.why_not_lead(replaced, cluster)

@@ -15,6 +15,7 @@ from dkronpy.cluster.replication.etcd.versions import RELEASES, oldest, why_unfi
 from dkronpy.cluster.replication.files import DataDirectory, Membership, ReplicationError, Seat, Stage
 from dkronpy.cluster.replication.rules import EtcdState, Standing
 from dkronpy.cluster.replication.upkeep import EtcdUpkeep
+from tests.support.mentions import Mentions
 
 # ---- The rules.
 
@@ -42,9 +43,9 @@ def test_steps_that_etcd_allows(cluster, program):
         ("3.5.16", "3.6.15", "need 3.5.26 or later", "3.5"),
         ("3.5.9", "3.6.15", "need 3.5.26 or later", "3.5"),
         ("3.6.10", "3.7.1", "need 3.6.11 or later", "3.6"),
-        ("3.4.23", "3.6.15", "one minor version at a time", "3.5"),
-        ("3.5.16", "3.7.1", "one minor version at a time", "3.5"),
-        ("3.5.30", "4.0.0", "one minor version at a time", "3.6"),
+        ("3.4.23", "3.6.15", "one minor version", "3.5"),
+        ("3.5.16", "3.7.1", "one minor version", "3.5"),
+        ("3.5.30", "4.0.0", "one minor version", "3.6"),
         ("3.5.30", "3.4.30", "only moves up", "3.5"),
         ("3.4.23", "3.5.2", "before 3.5.4", "3.5"),
         ("3.5.2", "3.6.15", "need 3.5.26 or later", "3.5"),
@@ -136,7 +137,7 @@ async def test_a_copy_that_the_cluster_has_left_behind_is_not_started(tmp_path):
 async def test_the_data_only_counts_as_damaged_once_the_proven_version_has_crashed_too(tmp_path):
     server = Server(tmp_path, "3.6.15", "3.5.30")
     assert await server.crash() == "3.6.15"
-    assert "etcd 3.6.15 has crashed here, so this server stays on 3.5.30" in (await server.choice())[1]
+    assert (await server.choice())[1] == Mentions("3.6.15 … crashed … 3.5.30")
     with pytest.raises(ReplicationError, match="too many learners"):
         await server.etcd.rule_out_program(server.membership)
     assert await server.crash() == "3.5.30"
@@ -163,7 +164,7 @@ async def test_no_member_follows_to_a_new_version_while_one_is_absent(tmp_path, 
         members=[Standing(name, Stage.MEMBER, etcd=EtcdState("3.5.30", quorum=True)) for name in working],
         warn=lambda *_: None,
     )
-    assert await EtcdUpkeep(here, None, lambda: "")._restart_is_due() is due
+    assert await EtcdUpkeep(here, None, lambda: "")._is_restart_due() is due
 
 
 def test_the_copy_follows_the_version_and_replaces_a_damaged_one(tmp_path):

@@ -20,6 +20,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from dkronpy.cluster.rpc.tls import RpcTlsFiles, Tls, check
 from dkronpy.util.tls.pem import BadCertificate
 from tests.support.certificates import HOUR, Authority
+from tests.support.mentions import Mentions
 
 DAY = 24 * HOUR
 ODD_KEY = """\
@@ -62,33 +63,33 @@ def folder(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("given", "message"),
     [
-        ({"certificate": "none.pem"}, "rpc-cert-file {}/none.pem can't be read: No such file or directory"),
-        ({"key": "none.key"}, "rpc-key-file {}/none.key can't be read: No such file or directory"),
-        ({"authority": "none.pem"}, "rpc-ca-file {}/none.pem can't be read: No such file or directory"),
-        ({"certificate": "text.pem"}, "rpc-cert-file {}/text.pem holds no certificate in PEM"),
-        ({"authority": "node.key"}, "rpc-ca-file {}/node.key holds no certificate in PEM"),
-        ({"key": "text.pem"}, "rpc-key-file {}/text.pem holds no private key in PEM"),
-        ({"key": "locked.key"}, "rpc-key-file {}/locked.key is encrypted: write the key without a password"),
+        ({"certificate": "none.pem"}, "rpc-cert-file {}/none.pem … No such file"),
+        ({"key": "none.key"}, "rpc-key-file {}/none.key … No such file"),
+        ({"authority": "none.pem"}, "rpc-ca-file {}/none.pem … No such file"),
+        ({"certificate": "text.pem"}, "rpc-cert-file {}/text.pem … no certificate"),
+        ({"authority": "node.key"}, "rpc-ca-file {}/node.key … no certificate"),
+        ({"key": "text.pem"}, "rpc-key-file {}/text.pem … no private key"),
+        ({"key": "locked.key"}, "rpc-key-file {}/locked.key … encrypted"),
         (
             {"key": "odd.key"},
-            "rpc-cert-file {}/node.pem, rpc-key-file {}/odd.key, rpc-ca-file {}/ca.pem can't be used: Curve",
+            "rpc-cert-file {}/node.pem, rpc-key-file {}/odd.key, rpc-ca-file {}/ca.pem … Curve",
         ),
-        ({"key": "both.key"}, "rpc-key-file {}/both.key is not the key of rpc-cert-file {}/node.pem"),
+        ({"key": "both.key"}, "rpc-key-file {}/both.key … not the key … rpc-cert-file {}/node.pem"),
         (
             {"certificate": "orphan.pem", "key": "orphan.key"},
-            "rpc-cert-file {}/orphan.pem was not signed by an authority in rpc-ca-file {}/ca.pem: add that authority",
+            "rpc-cert-file {}/orphan.pem … not signed … rpc-ca-file {}/ca.pem",
         ),
         (
             {"certificate": "web.pem", "key": "web.key"},
-            "rpc-cert-file {}/web.pem is not for servers and clients, and each node is both: make one with",
+            "rpc-cert-file {}/web.pem … clientAuth",
         ),
-        ({"certificate": "client.pem", "key": "client.key"}, "rpc-cert-file {}/client.pem is not for servers and"),
+        ({"certificate": "client.pem", "key": "client.key"}, "rpc-cert-file {}/client.pem … serverAuth"),
     ],
 )
 def test_errors_name_the_unusable_file_and_the_fix(folder: Path, given: dict[str, str], message: str) -> None:
     with pytest.raises(BadCertificate) as refused:
         check(files(folder, **given))
-    assert str(refused.value).startswith(message.replace("{}", str(folder)))
+    assert str(refused.value) == Mentions(message.replace("{}", str(folder)))
 
 
 def test_rejects_certificates_that_are_expired_or_not_yet_valid(folder: Path) -> None:

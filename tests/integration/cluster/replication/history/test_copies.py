@@ -31,15 +31,15 @@ class Gate:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.reached, self.opened = asyncio.Event(), asyncio.Event()
-        expect = transfer._Talk.expect
+        expect = transfer._Transfer.expect
 
-        async def slowly(talk: transfer._Talk, kind: type) -> object:
+        async def slowly(talk: transfer._Transfer, kind: type) -> object:
             if kind is transfer.PieceStored:
                 self.reached.set()
                 await self.opened.wait()
             return await expect(talk, kind)
 
-        monkeypatch.setattr(transfer._Talk, "expect", slowly)
+        monkeypatch.setattr(transfer._Transfer, "expect", slowly)
 
 
 async def test_a_short_absence_needs_no_copy(servers: Replicas) -> None:
@@ -158,7 +158,7 @@ async def test_a_full_disk_keeps_the_old_file(servers: Replicas, monkeypatch: py
             patch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=0))
         patch.setattr(transfer, "_write", write_little)
         two.history.follow(ERA)
-        reason = "MB don't fit: free 18 MB in" if when == "before" else "No space left"
+        reason = "free 18 MB" if when == "before" else "No space left"
         await comes_true(lambda: reason in str(two.history.fault))
         assert await two.history.count(Query()) == 1
     await comes_true(two.history.whole.is_set)
@@ -172,7 +172,7 @@ async def test_only_the_clusters_key_gets_a_copy(servers: Replicas) -> None:
     two.key = b"another"
     await two.start()
     two.history.follow(ERA)
-    await comes_true(lambda: "does not know this cluster's key" in str(two.history.fault))
+    await comes_true(lambda: "--encrypt" in str(two.history.fault))
     assert not two.history.whole.is_set()
     assert not two.contents()["execution"]
 

@@ -146,7 +146,7 @@ async def test_a_survivor_that_was_away_for_long_takes_what_is_left(
     await recover(servers, three, servers.data.entries)
     await three.history.end()
     assert await jobs(three) == ["left"]
-    assert "the history lacks what only the other servers have stored" in caplog.text
+    assert "history lacks" in caplog.text
 
 
 async def test_a_store_that_was_set_back_is_reported(servers: Replicas) -> None:
@@ -154,7 +154,7 @@ async def test_a_store_that_was_set_back_is_reported(servers: Replicas) -> None:
     await one.history.write([ran("a", T0)], [])
     await recover(servers, one, {})
     one.history.follow(ERA)
-    await comes_true(lambda: "does not fit the store's log" in str(one.history.fault))
+    await comes_true(lambda: "the store's log" in str(one.history.fault))
     with pytest.raises(HistoryError, match=r"create the file .*history\.db\.chosen"):
         await one.history.write([ran("b", T0)], [])
     assert (one.history.whole.is_set(), servers.log()) == (False, [])

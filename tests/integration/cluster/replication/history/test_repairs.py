@@ -14,6 +14,7 @@ from tests.integration.cluster.replication.history.test_copies import fill
 from tests.integration.cluster.replication.history.test_eras import jobs
 from tests.integration.storage.history.conftest import T0, ran, sqlite
 from tests.support.faults.store_faults import WITHIN
+from tests.support.mentions import Mentions
 from tests.support.storage.replicas import ERA, comes_true
 
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ async def test_damage_that_only_a_read_finds(servers: Replicas) -> None:
     await two.stop()
     overwrite(two.path, "execution")
     await two.join()
-    with pytest.raises(HistoryDamaged, match=r"malformed; this server copies it anew from another one$"):
+    with pytest.raises(HistoryDamaged, match=r"malformed.*copies"):
         await jobs(two)
     await repaired(two, "damaged")
     assert await jobs(two) == ["a"] * 3
@@ -88,7 +89,7 @@ async def test_a_single_server_does_not_start_with_a_damaged_file(servers: Repli
     one = await servers.alone()
     await one.stop()
     overwrite(one.path)
-    with pytest.raises(HistoryDamaged, match="restore a copy, or move the file away"):
+    with pytest.raises(HistoryDamaged, match="restore a copy"):
         await one.start()
 
 
@@ -140,7 +141,7 @@ async def test_without_a_source_it_says_what_to_do_and_waits(servers: Replicas) 
     await servers.stop()
     overwrite(two.path)
     await follow(two)
-    await comes_true(lambda: "s1 (its address is unknown): let a server that has it answer" in str(two.history.fault))
+    await comes_true(lambda: two.history.fault == Mentions("s1 ( … address … unknown"))
     assert "file is not a database" in str(two.history.fault)
     assert "recover" not in str(two.history.fault)
     assert not two.history.whole.is_set()

@@ -1,0 +1,30 @@
+"""Repeats the leader's background work while the store or the history is unavailable."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from dkronpy.util.logs import FirstFailure
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+
+async def retry(
+    work: Callable[[], Awaitable[T]],
+    errors: type[Exception] | tuple[type[Exception], ...],
+    warning: str,
+    next_delay_seconds: Callable[[], float],
+    **log_fields: object,
+) -> T:
+    """Call `work` until it raises none of the `errors`, and return its result. The first failure logs the warning."""
+    failures = FirstFailure(log)
+    while True:
+        try:
+            return await work()
+        except errors as error:
+            failures.failed("%s, trying again: %s", warning, error, **log_fields)
+            await asyncio.sleep(next_delay_seconds())

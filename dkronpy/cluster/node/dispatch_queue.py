@@ -1,0 +1,138 @@
+"""Checks the leader's dispatches (instructions to start an execution) against the node's limits, such as `allow-su`,
+and hands them to the runner, the process that starts jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from dkronpy.cluster.node.execution_report import ExecutionReport
+from dkronpy.cluster.node.limits import verdict
+from dkronpy.cluster.node.reporter import ExecutionReporter
+from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
+from dkronpy.core.model.nodes.order import (
+    Ended,
+    Key,
+    Order,
+    Rejected,
+)
+from dkronpy.core.model.runs.common_cause import common_cause
+from dkronpy.core.model.runs.execution import State
+from dkronpy.core.options.executors import parse
+from dkronpy.core.options.http import HttpConfig
+from dkronpy.core.options.options import ConfigError
+from dkronpy.core.values.units import TimeNs
+from dkronpy.runner.protocol import KNOWN, UNWRITABLE
+from dkronpy.runner.spool import note_line
+
+log = logging.getLogger(__name__)
+
+MAX_DISPATCHES_PER_BATCH = 100
+
+
+class DispatchQueue:
+    """The dispatches that the node has not started yet. `has_lease` returns whether the leader still permits starts."""
+
+    def __init__(
+        self,
+        node_name: str,
+        reporter: ExecutionReporter,
+        has_lease: Callable[[], bool],
+        now: Callable[[], TimeNs],
+        trigger_dir: Path | None,
+    ) -> None:
+        self._node_name = node_name
+        self._reporter = reporter
+        self._has_lease = has_lease
+        self._now = now
+        self._trigger_dir = trigger_dir
+        self._checks: dict[Key, asyncio.Task[None]] = {}
+        """The dispatches that are being checked against the limits."""
+        self._queue: asyncio.Queue[Order] = asyncio.Queue()
+
+    def add(self, dispatch: Order, limits: Limits) -> None:
+        """Queue a dispatch once the limits allow it. The check may be slow, so it runs as a task of its own."""
+        if limits == NO_LIMITS:
+            self._queue.put_nowait(dispatch)
+        elif dispatch.key not in self._checks:
+            self._checks[dispatch.key] = asyncio.create_task(
+                self._check(dispatch, limits), name="the check of a dispatch"
+            )
+
+    def clear(self) -> None:
+        while self._checks:
+            self._checks.popitem()[1].cancel()
+        while not self._queue.empty():
+            self._queue.get_nowait()
+
+    def kill_if_unchecked(self, key: Key) -> bool:
+        """Kill an execution whose limits are still being checked, and return whether there was one."""
+        if key not in self._checks:
+            return False
+        self._checks.pop(key).cancel()
+        self._fail(key, "killed on request", State.KILLED)
+        return True
+
+    async def _check(self, dispatch: Order, limits: Limits) -> None:
+        reason = await verdict(dispatch, limits)
+        del self._checks[dispatch.key]
+        if reason:
+            self._fail(dispatch.key, f"node {self._node_name} refuses this run: its {reason}", refused=True)
+        else:
+            self._queue.put_nowait(dispatch)
+
+    async def run(self) -> None:
+        """Hand queued dispatches to the runner, until cancelled. Raises ConnectionError."""
+        while True:
+            dispatches = [await self._queue.get()]
+            while not self._queue.empty() and len(dispatches) < MAX_DISPATCHES_PER_BATCH:
+                dispatches.append(self._queue.get_nowait())
+            if not self._has_lease():
+                log.warning("can't start %d orders: the start lease has expired", len(dispatches))
+                for dispatch in dispatches:
+                    self._reporter.send(Rejected(dispatch.key, "the start lease has expired", again=True))
+                continue
+            for dispatch in dispatches:
+                self._reporter.executions.setdefault(
+                    dispatch.key, ExecutionReport(ends_with_agent=_ends_with_agent(dispatch))
+                )
+            rejected = await self._reporter.runner().start(
+                [self._with_trigger_dir(dispatch) for dispatch in dispatches]
+            )
+            for key, reason in rejected.items():
+                if reason != KNOWN:
+                    self._fail(key, reason, unable=UNWRITABLE in reason)
+
+    def _with_trigger_dir(self, dispatch: Order) -> Order:
+        """Add the node's directory for trigger files to the environment, if the execution has its own directory."""
+        if self._trigger_dir is None or "run_dir" not in dispatch.config:
+            return dispatch
+        return msgspec.structs.replace(dispatch, env={"TRIGGER_DIR": str(self._trigger_dir), **dispatch.env})
+
+    def _fail(
+        self, key: Key, reason: str, state: State = State.FAILED, *, refused: bool = False, unable: bool = False
+    ) -> None:
+        """Report to the leader that an execution did not start. For `refused` and `unable`, see `Ended`."""
+        self._reporter.executions.pop(key, None)
+        log.error("a run did not start: %s", reason, extra={"job": key[0]})
+        output = note_line(reason)
+        digest = hashlib.sha256(output).hexdigest()
+        ended = Ended(key, state, None, self._now(), None, reason, len(output), digest, tail=output)
+        self._reporter.send(
+            msgspec.structs.replace(ended, refused=refused, unable=unable, cause=common_cause(output, self._node_name))
+        )
+
+
+def _ends_with_agent(dispatch: Order) -> bool:
+    if "kill_on_shutdown" not in dispatch.config:
+        return False  # the usual case: saves parsing the configuration
+    try:
+        config = parse(dispatch.executor, dispatch.config)
+    except ConfigError:
+        return False  # the runner reports the error
+    return not isinstance(config, HttpConfig) and config.kill_on_shutdown

@@ -1,0 +1,182 @@
+"""Reports a node's results and output to the leader, with flow control.
+
+The runner, the process that starts jobs, keeps both on disk. Once the leader has stored all of an execution in the
+history, this module acknowledges the execution to the runner, which then deletes its copy."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
+from dkronpy.cluster.node.runner_client import RunnerClient
+from dkronpy.core.model.nodes.order import (
+    Ended,
+    ExecutionStatus,
+    Grown,
+    Key,
+    OutputPart,
+    Started,
+    ToLeader,
+)
+
+OUTPUT_PART_BYTES = 256_000
+"""An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""
+MAX_PARTS_IN_FLIGHT = 64
+"""One part of every execution at once could overwhelm the channel and the leader."""
+MAX_BACKLOG_BYTES_IN_FLIGHT = 64 << 20
+"""The backlog consists of the results from before the session. More of them follow as the history stores them."""
+MAX_BACKLOG_OUTPUT_BYTES = 8 << 20
+"""Results of the backlog include about this much output in total. The rest is sent in parts."""
+_RESULT_OVERHEAD_BYTES = 1000
+ACK_BATCH_DELAY_SECONDS = 0.2
+FINAL_ACK_TIMEOUT_SECONDS = 2.0
+
+
+class ExecutionReporter:
+    """Tracks unacknowledged executions. `send` sends to the leader, and `runner` returns the current runner."""
+
+    def __init__(
+        self, send: Callable[[ToLeader], None], has_session: Callable[[], bool], runner: Callable[[], RunnerClient]
+    ) -> None:
+        self.send = send
+        self.runner = runner
+        self._has_session = has_session
+        self.executions: dict[Key, ExecutionReport] = {}
+        self._parts_in_flight: set[Key] = set()
+        self._output_queue: dict[Key, None] = {}
+        """The executions that wait to send their next part, as an ordered set."""
+        self._backlog: dict[Key, None] = {}
+        self._backlog_in_flight: dict[Key, int] = {}
+        """The size of each result of the backlog that was sent, but is not stored yet."""
+        self._backlog_bytes_in_flight = 0
+        self._backlog_output_budget = 0
+        self._acks: set[Key] = set()
+        self._wake_acks = asyncio.Event()
+
+    def load(self, statuses: Sequence[ExecutionStatus]) -> None:
+        """Take over the executions that a new runner knows. All others were never started, or are acknowledged."""
+        self._acks.clear()  # The runner lists these executions again.
+        previous = dict(self.executions)
+        self.executions.clear()
+        for status in statuses:
+            execution = self.executions[status.key] = previous.get(status.key, ExecutionReport())
+            execution.size = max(execution.size, status.size)
+            execution.started, execution.ended = status.started, status.ended
+            execution.ends_with_agent = status.ends_with_agent
+
+    def resend_results(self) -> None:
+        """Forget what was in flight in the previous session, and begin to send all results again."""
+        self._parts_in_flight.clear()
+        self._output_queue.clear()
+        self._backlog_in_flight.clear()
+        self._backlog_bytes_in_flight = 0
+        self._backlog_output_budget = MAX_BACKLOG_OUTPUT_BYTES
+        for execution in self.executions.values():
+            execution.sent = execution.stored
+        self._backlog = {key: None for key, execution in self.executions.items() if execution.ended is not None}
+        self._send_backlog()
+
+    def resend_output(self) -> None:
+        for key, execution in list(self.executions.items()):
+            self._send_output(key, execution)
+
+    def _send_backlog(self) -> None:
+        while self._backlog and self._backlog_bytes_in_flight < MAX_BACKLOG_BYTES_IN_FLIGHT:
+            key = next(iter(self._backlog))
+            del self._backlog[key]
+            execution = self.executions.get(key)
+            if execution is None or execution.ended is None:
+                continue
+            result = execution.result() if self._backlog_output_budget > 0 else without_tail(execution.ended)
+            self._backlog_output_budget -= len(result.tail)
+            self._backlog_in_flight[key] = _RESULT_OVERHEAD_BYTES + len(result.tail) + len(result.data)
+            self._backlog_bytes_in_flight += self._backlog_in_flight[key]
+            self.send(result)
+
+    def report_again(self, key: Key) -> None:
+        """Answer a dispatch of an execution that already exists here. That happens after the store was restored from
+        older data, and the leader has then ignored the earlier reports."""
+        execution = self.executions[key]
+        if execution.ended is not None:
+            self.send(execution.ended)
+        elif execution.started is not None:
+            self.send(Started(key, execution.started))
+
+    def on_event(self, event: Started | Grown | Ended) -> None:
+        execution = self.executions.setdefault(event.key, ExecutionReport())
+        match event:
+            case Started(_, at):
+                execution.started = at
+                self.send(event)
+            case Grown(key, size):
+                execution.size = max(execution.size, size)
+                self._send_output(key, execution)
+            case Ended(key):
+                execution.ended = event
+                execution.size = event.size
+                self.send(execution.result())
+                self._send_output(key, execution)
+
+    def _send_output(self, key: Key, execution: ExecutionReport) -> None:
+        """Send the next part of the output, if the previous one is stored."""
+        if not self._has_session() or not execution.can_send:
+            return
+        if len(self._parts_in_flight) >= MAX_PARTS_IN_FLIGHT:
+            self._output_queue[key] = None
+            return
+        start, data = self.runner().read(key, execution.sent, OUTPUT_PART_BYTES)
+        if data:
+            execution.sent = start + len(data)
+            self._parts_in_flight.add(key)
+            self.send(OutputPart(key, start, data))
+        elif execution.ended is not None:
+            # The runner couldn't keep the rest, for example on a full disk. The result says so.
+            execution.sent = execution.stored = execution.size
+            self._acknowledge(key, execution)
+
+    def on_output_stored(self, key: Key, offset: int) -> None:
+        self._parts_in_flight.discard(key)
+        if (execution := self.executions.get(key)) is not None:
+            execution.stored = max(execution.stored, offset)
+            execution.sent = max(execution.sent, execution.stored)
+            self._acknowledge(key, execution)
+            self._output_queue[key] = None
+        while self._output_queue and len(self._parts_in_flight) < MAX_PARTS_IN_FLIGHT:
+            next_key = next(iter(self._output_queue))
+            del self._output_queue[next_key]
+            if (execution := self.executions.get(next_key)) is not None:
+                self._send_output(next_key, execution)
+
+    def on_results_stored(self, keys: Sequence[Key]) -> None:
+        for key in keys:
+            self._backlog_bytes_in_flight -= self._backlog_in_flight.pop(key, 0)
+            execution = self.executions.get(key)
+            if execution is not None:
+                execution.result_stored = True
+                self._acknowledge(key, execution)
+        self._send_backlog()
+
+    def _acknowledge(self, key: Key, execution: ExecutionReport) -> None:
+        """Acknowledge an execution to the runner, once the history has its result and all its output."""
+        if execution.complete:
+            del self.executions[key]
+            self._acks.add(key)
+            self._wake_acks.set()
+
+    async def send_acks(self) -> None:
+        """Send acknowledgements to the runner in batches, until cancelled. Raises ConnectionError."""
+        while True:
+            await self._wake_acks.wait()
+            await asyncio.sleep(ACK_BATCH_DELAY_SECONDS)
+            self._wake_acks.clear()
+            keys = frozenset(self._acks)
+            await self.runner().ack(list(keys))
+            self._acks -= keys  # if this was cancelled, `flush_acks` sends them again
+
+    async def flush_acks(self) -> None:
+        if self._acks:
+            with suppress(ConnectionError, TimeoutError):  # the next agent acknowledges them again
+                async with asyncio.timeout(FINAL_ACK_TIMEOUT_SECONDS):
+                    await self.runner().ack(list(self._acks))
