@@ -1,4 +1,4 @@
-"""The settings of a node, from flags, DKRON_* variables and a file."""
+"""Loads the settings of a node from flags, DKRON_* variables and a configuration file."""
 
 from __future__ import annotations
 

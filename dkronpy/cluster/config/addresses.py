@@ -1,7 +1,6 @@
-"""Addresses as users write them: `host`, `host:port`, `:port`, `[::1]:port`, `{{ GetPrivateIP }}:port`.
+"""Parses the addresses in settings: `host`, `host:port`, `:port`, `[::1]:port` or `{{ GetPrivateIP }}:port`.
 
-The three templates are those of go-sockaddr that Dkron's users know. They prefer IPv4.
-"""
+Like Dkron, it supports templates of go-sockaddr: GetPrivateIP, GetPublicIP and GetInterfaceIP. They prefer IPv4."""
 
 from __future__ import annotations
 
@@ -23,15 +22,15 @@ if TYPE_CHECKING:
 FORMS = "write HOST:PORT, :PORT for all interfaces, [IPV6]:PORT, or a template such as {{ GetPrivateIP }}:PORT"
 
 _SIOCGIFADDR = 0x8915
-_ROUTE_UP = 0x1
-_PASSING = 0x01 | 0x08 | 0x20
+_ROUTE_UP_FLAG = 0x1
+_UNSTABLE_ADDRESS_FLAGS = 0x01 | 0x08 | 0x20
 """The flags of an IPv6 address that is temporary, belongs to another machine, or is deprecated."""
-_SHARED_SPACE = IPv4Network("100.64.0.0/10")
-_HOST_NAME = re.compile(
+_CARRIER_NAT_NETWORK = IPv4Network("100.64.0.0/10")
+_HOST_NAME_PATTERN = re.compile(
     r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*\.?"
 )
-_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]]*)\]|(?P<host>[^\[\]:]*))(?::(?P<port>[^:]*))?")
-_TEMPLATE = re.compile(r"\{\{-?\s*(?P<function>\w*)(?:\s+[\"'](?P<argument>[^\"'{}]*)[\"'])?\s*-?\}\}")
+_ADDRESS_PATTERN = re.compile(r"(?:\[(?P<ipv6>[^\[\]]*)\]|(?P<host>[^\[\]:]*))(?::(?P<port>[^:]*))?")
+_TEMPLATE_PATTERN = re.compile(r"\{\{-?\s*(?P<function>\w*)(?:\s+[\"'](?P<argument>[^\"'{}]*)[\"'])?\s*-?\}\}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +45,15 @@ class Address:
 
     @property
     def loopback(self) -> bool:
-        """Whether only this machine can reach it. A name other than localhost never counts: its meaning may change."""
-        ip = _ip(self.host)
+        """Whether only this machine can reach the address. Names other than localhost never count, as DNS may
+        change."""
+        ip = _parse_ip(self.host)
         return self.host.lower().rstrip(".") == "localhost" if ip is None else ip.is_loopback
 
     @property
     def unspecified(self) -> bool:
-        """Whether it stands for all interfaces."""
-        ip = _ip(self.host)
+        """Whether the address stands for all interfaces."""
+        ip = _parse_ip(self.host)
         return ip is not None and ip.is_unspecified
 
 
@@ -61,19 +61,19 @@ def parse_address(text: str, default_port: int) -> Address:
     """Parse an address; a missing host means all IPv4 interfaces.
 
     Raises ValueError for an invalid address, and for a template that matches no address of this machine."""
-    written = _TEMPLATE.sub(lambda template: join_host_port(_fill(template), None), text).strip()
-    if _ip(written) is not None:
-        return Address(written, default_port)
-    match = _ADDRESS.fullmatch(written)
-    if match is None or not written:
+    expanded = _TEMPLATE_PATTERN.sub(lambda template: join_host_port(_resolve_template(template), None), text).strip()
+    if _parse_ip(expanded) is not None:
+        return Address(expanded, default_port)
+    match = _ADDRESS_PATTERN.fullmatch(expanded)
+    if match is None or not expanded:
         raise ValueError(f'"{text}" is not an address: {FORMS}')
-    if match["ipv6"] is not None and not isinstance(_ip(match["ipv6"]), IPv6Address):
+    if match["ipv6"] is not None and not isinstance(_parse_ip(match["ipv6"]), IPv6Address):
         raise ValueError(f'"{text}": [{match["ipv6"]}] is not an IPv6 address: {FORMS}')
     host = match["ipv6"] or match["host"] or ALL_IPV4
     if (
         match["ipv6"] is None
-        and _ip(host) is None
-        and (host.replace(".", "").isdigit() or not _HOST_NAME.fullmatch(host))
+        and _parse_ip(host) is None
+        and (host.replace(".", "").isdigit() or not _HOST_NAME_PATTERN.fullmatch(host))
     ):
         raise ValueError(f'"{text}": "{host}" is neither a host name nor an IP address: {FORMS}')
     port = match["port"]
@@ -87,11 +87,11 @@ def parse_address(text: str, default_port: int) -> Address:
 def reachable_ip(preferred: int = 4) -> str | None:
     """Return the address at which others most likely reach this machine, or None: one of the `preferred` IP version
     before the other, and a private one before a public one."""
-    usable = [host for host in _addresses() if _private(host) or _public(host)]
-    return min(usable, key=lambda host: (ip_address(host).version != preferred, _public(host)), default=None)
+    usable = [host for host in _addresses() if _is_private(host) or _is_public(host)]
+    return min(usable, key=lambda host: (ip_address(host).version != preferred, _is_public(host)), default=None)
 
 
-def _fill(match: re.Match[str]) -> str:
+def _resolve_template(match: re.Match[str]) -> str:
     """Return the address that a template stands for."""
     function, argument = match["function"], match["argument"]
     if function == "GetInterfaceIP" and argument:
@@ -107,31 +107,34 @@ def _fill(match: re.Match[str]) -> str:
             f"{match[0]} is not supported: use {{{{ GetPrivateIP }}}}, {{{{ GetPublicIP }}}} "
             'or {{ GetInterfaceIP "NAME" }}'
         )
-    wanted = _private if function == "GetPrivateIP" else _public
-    address = next(filter(wanted, _addresses()), None)
+    is_suitable = _is_private if function == "GetPrivateIP" else _is_public
+    address = next(filter(is_suitable, _addresses()), None)
     if address is None:
         raise ValueError(f"{match[0]}: this machine has no such address: write the address instead")
     return address
 
 
-def _ip(host: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip(host: str) -> IPv4Address | IPv6Address | None:
     try:
         return ip_address(host)
     except ValueError:
         return None
 
 
-def _private(host: str) -> bool:
+def _is_private(host: str) -> bool:
     ip = ip_address(host)
-    return (ip.is_private or ip in _SHARED_SPACE) and not (ip.is_loopback or ip.is_link_local or ip.is_unspecified)
+    return (ip.is_private or ip in _CARRIER_NAT_NETWORK) and not (
+        ip.is_loopback or ip.is_link_local or ip.is_unspecified
+    )
 
 
-def _public(host: str) -> bool:
+def _is_public(host: str) -> bool:
     return ip_address(host).is_global
 
 
 def _addresses() -> Iterator[str]:
-    """Yield the machine's addresses: IPv4 before IPv6, and of each that of the default route's interface first."""
+    """Yield the machine's IPv4 addresses and then its IPv6 addresses, each beginning with the default route's
+    interface."""
     for addresses, default in ((interface_addresses(), default_interface()), (ipv6_addresses(), ipv6_interface())):
         if default in addresses:
             yield addresses[default]
@@ -153,31 +156,37 @@ def interface_addresses() -> dict[str, str]:
 
 def default_interface(routes: Path = Path("/proc/net/route")) -> str | None:
     """Return the interface of the default route with the lowest metric, or None. Reads the kernel's table."""
+    # The columns are: 0 interface, 1 destination, 3 flags, 6 metric, 7 mask.
     defaults = [
         (int(row[6]), row[0])
-        for row in _rows(routes)[1:]
-        if row[1] == "00000000" and row[7] == "00000000" and int(row[3], 16) & _ROUTE_UP
+        for row in _read_proc_table(routes)[1:]
+        if row[1] == "00000000" and row[7] == "00000000" and int(row[3], 16) & _ROUTE_UP_FLAG
     ]
     return min(defaults)[1] if defaults else None
 
 
 def ipv6_addresses(table: Path = Path("/proc/net/if_inet6")) -> dict[str, str]:
-    """Return a lasting IPv6 address of each interface that has one beyond its link, by the interface's name."""
+    """Return a stable, global IPv6 address of each interface that has one, by the interface's name."""
     return {
         name: str(IPv6Address(int(digits, 16)))
-        for digits, _, _, scope, flags, name in _rows(table)
-        if scope == "00" and not int(flags, 16) & _PASSING
+        for digits, _, _, scope, flags, name in _read_proc_table(table)
+        if scope == "00" and not int(flags, 16) & _UNSTABLE_ADDRESS_FLAGS
     }
 
 
 def ipv6_interface(routes: Path = Path("/proc/net/ipv6_route")) -> str | None:
-    """Return what `default_interface` does, for IPv6."""
-    defaults = [(int(row[5], 16), row[9]) for row in _rows(routes) if row[1] == "00" and int(row[8], 16) & _ROUTE_UP]
+    """Return the interface of the default IPv6 route with the lowest metric, or None."""
+    # The columns are: 1 prefix length, 5 metric, 8 flags, 9 interface.
+    defaults = [
+        (int(row[5], 16), row[9])
+        for row in _read_proc_table(routes)
+        if row[1] == "00" and int(row[8], 16) & _ROUTE_UP_FLAG
+    ]
     return min(defaults)[1] if defaults else None
 
 
-def _rows(table: Path) -> list[list[str]]:
-    """Read a table of the kernel. It has none for a protocol that is switched off."""
+def _read_proc_table(table: Path) -> list[list[str]]:
+    """Return the rows of a table in /proc. The file is missing if its protocol is disabled."""
     try:
         return [line.split() for line in table.read_text().splitlines()]
     except OSError:

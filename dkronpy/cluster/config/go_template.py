@@ -1,4 +1,4 @@
-"""Go's templates and times, for the settings of Dkron."""
+"""Implements the subset of Go's text/template and time formatting that Dkron's mail and web hook settings use."""
 
 from __future__ import annotations
 
@@ -10,15 +10,17 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Final
 
+from dkronpy.core.values.units import TimeNs
+
 # ---- Times as Go writes them, for templates that were written for Dkron. They are in UTC, as in Dkron 4.
 
-_ZERO: Final = datetime(1, 1, 1, tzinfo=UTC)
+_GO_ZERO_TIME: Final = datetime(1, 1, 1, tzinfo=UTC)
 _MONTHS: Final = (
     "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
     "December",
 )  # fmt: skip
 _DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-_PARTS: Final[dict[str, Callable[[datetime], str]]] = {
+_LAYOUT_FORMATTERS: Final[dict[str, Callable[[datetime], str]]] = {
     "January": lambda time: _MONTHS[time.month - 1],
     "Jan": lambda time: _MONTHS[time.month - 1][:3],
     "Monday": lambda time: _DAYS[time.weekday()],
@@ -47,27 +49,27 @@ _PARTS: Final[dict[str, Callable[[datetime], str]]] = {
     "4": lambda time: str(time.minute),
     "5": lambda time: str(time.second),
 }
-"""How each part of a layout is written. Longer ones come before those that they begin with."""
-_PART: Final = re.compile("|".join([r"[.,]0+(?!\d)", r"[.,]9+(?!\d)", *map(re.escape, _PARTS)]))
+"""The formatter of each element of a Go time layout. An element comes before its prefixes, so that it matches first."""
+_LAYOUT_PATTERN: Final = re.compile("|".join([r"[.,]0+(?!\d)", r"[.,]9+(?!\d)", *map(re.escape, _LAYOUT_FORMATTERS)]))
 
 
 class GoTime:
-    """A time in ns since 1970; None is Go's zero time."""
+    """A time that prints as it would in Go. None stands for Go's zero time."""
 
-    def __init__(self, ns: int | None) -> None:
+    def __init__(self, ns: TimeNs | None) -> None:
         seconds, self._fraction = divmod(ns or 0, 10**9)
-        self._time = _ZERO if ns is None else datetime.fromtimestamp(seconds, UTC)
+        self._time = _GO_ZERO_TIME if ns is None else datetime.fromtimestamp(seconds, UTC)
 
     def __str__(self) -> str:
         return self.format("2006-01-02 15:04:05.999999999 -0700 MST")
 
     def format(self, layout: str) -> str:
-        """Return the time in a layout of Go, which is an example: how it would write 2 January 2006, 15:04:05."""
-        return _PART.sub(lambda match: self._part(match[0]), layout)
+        """Format the time. A Go layout is an example that shows how to write 2 January 2006, 15:04:05."""
+        return _LAYOUT_PATTERN.sub(lambda match: self._format_element(match[0]), layout)
 
-    def _part(self, part: str) -> str:
+    def _format_element(self, part: str) -> str:
         if part[0] not in ".,":
-            return _PARTS[part](self._time)
+            return _LAYOUT_FORMATTERS[part](self._time)
         digits = f"{self._fraction:09d}"[: len(part) - 1].ljust(len(part) - 1, "0")
         if part[1] == "9":
             digits = digits.rstrip("0")
@@ -76,18 +78,22 @@ class GoTime:
 
 # ---- The templates of Dkron's settings: the part of Go's text/template that reports need.
 #
-# | action | meaning | |---|---| | `{{.JobName}}` | a field | | `{{.StartTime.Format "15:04"}}` | a time in a layout of
-# Go | | `{{if eq .Success "true"}}…{{else}}…{{end}}` | a choice; also `ne`, `not` and `else if` | | `{{- …}}`, `{{…
-# -}}` | without the blanks before or after it | | `{{/* … */}}` | a comment |
+#   {{.JobName}}                                 a field
+#   {{.StartTime.Format "15:04"}}                a time in a Go layout
+#   {{if eq .Success "true"}}…{{else}}…{{end}}   a conditional; also `ne`, `not` and `else if`
+#   {{- …}} and {{… -}}                          an action that trims the whitespace before or after it
+#   {{/* … */}}                                  a comment
 
 FIELDS: Final = (
     "Report", "JobName", "ReportingNode", "StartTime", "FinishedAt", "Success", "NodeName", "Output"
 )  # fmt: skip
-_TIMES: Final = ("StartTime", "FinishedAt")
-_TEXT: Final = r'"(?:\\.|[^"\\\n])*"|`[^`]*`'
-_ACTION: Final = re.compile(rf"\{{\{{(-(?=\s))?((?:{_TEXT}|/\*.*?\*/|[^\"`])*?)((?<=\s)-)?\}}\}}", re.DOTALL)
-_OPERAND: Final = re.compile(rf"\s*(?:\.(\w+)(?:\.Format\s+({_TEXT}))?|({_TEXT}))(?=\s|$)")
-_BLANKS: Final = " \t\r\n"
+_TIME_FIELDS: Final = ("StartTime", "FinishedAt")
+_STRING_REGEX: Final = r'"(?:\\.|[^"\\\n])*"|`[^`]*`'
+_ACTION_PATTERN: Final = re.compile(
+    rf"\{{\{{(-(?=\s))?((?:{_STRING_REGEX}|/\*.*?\*/|[^\"`])*?)((?<=\s)-)?\}}\}}", re.DOTALL
+)
+_OPERAND_PATTERN: Final = re.compile(rf"\s*(?:\.(\w+)(?:\.Format\s+({_STRING_REGEX}))?|({_STRING_REGEX}))(?=\s|$)")
+_WHITESPACE: Final = " \t\r\n"
 
 
 Fields = Callable[[str], str | GoTime]
@@ -100,38 +106,38 @@ class _Value:
 
     field: str
     text: str = ""
-    """For a time, its layout."""
+    """The constant, or the layout if the field is a time."""
 
-    def get(self, value: Fields) -> str:
+    def get(self, get_field: Fields) -> str:
         if not self.field:
             return self.text
-        result = value(self.field)
+        result = get_field(self.field)
         return result.format(self.text) if self.text and isinstance(result, GoTime) else str(result)
 
 
 @dataclass(frozen=True, slots=True)
-class _Choice:
+class _Conditional:
     operator: str
     operands: tuple[_Value, ...]
     then: tuple[_Part, ...]
     other: tuple[_Part, ...]
 
-    def parts(self, value: Fields) -> tuple[_Part, ...]:
+    def parts(self, get_field: Fields) -> tuple[_Part, ...]:
         """Return the parts that apply."""
-        first, *others = (operand.get(value) for operand in self.operands)
+        first, *others = (operand.get(get_field) for operand in self.operands)
         match self.operator:
             case "eq":
-                holds = first in others
+                is_true = first in others
             case "ne":
-                holds = first not in others
+                is_true = first not in others
             case "not":
-                holds = not first
+                is_true = not first
             case _:
-                holds = bool(first)
-        return self.then if holds else self.other
+                is_true = bool(first)
+        return self.then if is_true else self.other
 
 
-_Part = str | _Value | _Choice
+_Part = str | _Value | _Conditional
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,97 +146,98 @@ class Template:
 
     parts: tuple[_Part, ...]
 
-    def render(self, value: Fields, escape: Callable[[str], str] = str) -> str:
+    def render(self, get_field: Fields, escape: Callable[[str], str] = str) -> str:
         """Return the text. `escape` is applied to each value that is inserted."""
-        return "".join(_render(self.parts, value, escape))
+        return "".join(_render(self.parts, get_field, escape))
 
 
-def _render(parts: tuple[_Part, ...], value: Fields, escape: Callable[[str], str]) -> Iterator[str]:
+def _render(parts: tuple[_Part, ...], get_field: Fields, escape: Callable[[str], str]) -> Iterator[str]:
     for part in parts:
         match part:
             case str():
                 yield part
             case _Value():
-                yield escape(part.get(value))
-            case _Choice():
-                yield from _render(part.parts(value), value, escape)
+                yield escape(part.get(get_field))
+            case _Conditional():
+                yield from _render(part.parts(get_field), get_field, escape)
 
 
 @lru_cache(maxsize=16)
 def parse(text: str) -> Template:
     """Parse a template. Raises ValueError, which says what is allowed."""
-    pieces = _pieces(text)
-    parts, end = _block(pieces)
+    tokens = _tokenize(text)
+    parts, end = _parse_block(tokens)
     if end:
         raise ValueError(f"{{{{{end}}}}} has no {{{{if …}}}} before it")
     return Template(parts)
 
 
-def _pieces(text: str) -> Iterator[tuple[str, str]]:
+def _tokenize(text: str) -> Iterator[tuple[str, str]]:
     """Yield (text, action) pairs. The last action is empty."""
     start, trim = 0, False
-    for match in _ACTION.finditer(text):
-        before = _plain(text[start : match.start()], trim)
-        yield before.rstrip(_BLANKS) if match[1] else before, match[2].strip(_BLANKS) or " "
+    for match in _ACTION_PATTERN.finditer(text):
+        before = _literal_text(text[start : match.start()], trim)
+        yield before.rstrip(_WHITESPACE) if match[1] else before, match[2].strip(_WHITESPACE) or " "
         start, trim = match.end(), match[3] is not None
-    yield _plain(text[start:], trim), ""
+    yield _literal_text(text[start:], trim), ""
 
 
-def _plain(text: str, trim: bool) -> str:
+def _literal_text(text: str, trim: bool) -> str:
     if "{{" in text:
         raise ValueError("a {{ has no }} after it")
-    return text.lstrip(_BLANKS) if trim else text
+    return text.lstrip(_WHITESPACE) if trim else text
 
 
-def _block(pieces: Iterator[tuple[str, str]]) -> tuple[tuple[_Part, ...], str]:
+def _parse_block(tokens: Iterator[tuple[str, str]]) -> tuple[tuple[_Part, ...], str]:
     """Return the parts up to the `else` or `end` of the enclosing `if`, and that action. It is empty at the end of the
     template."""
     parts: list[_Part] = []
-    for text, action in pieces:
+    for text, action in tokens:
         parts.append(text)
         word, *rest = action.split(None, 1) or [""]
         if word in ("else", "end"):
             return tuple(parts), action
         if word == "if":
-            parts.append(_choice("".join(rest), pieces))
+            parts.append(_parse_conditional("".join(rest), tokens))
         elif action and not (action.startswith("/*") and action.endswith("*/")):
-            operands = _operands(action)
+            operands = _parse_operands(action)
             if len(operands) != 1:
                 raise _unsupported(action)
             parts.extend(operands)
     return tuple(parts), ""
 
 
-def _choice(condition: str, pieces: Iterator[tuple[str, str]]) -> _Choice:
+def _parse_conditional(condition: str, tokens: Iterator[tuple[str, str]]) -> _Conditional:
     word, *rest = condition.split(None, 1) or [""]
     operator = word if word in ("eq", "ne", "not") else ""
-    operands = _operands("".join(rest) if operator else condition)
-    if len(operands) < 2 if operator in ("eq", "ne") else len(operands) != 1:
+    operands = _parse_operands("".join(rest) if operator else condition)
+    has_valid_count = len(operands) >= 2 if operator in ("eq", "ne") else len(operands) == 1
+    if not has_valid_count:
         raise _unsupported(f"if {condition}")
     other: tuple[_Part, ...] = ()
-    then, end = _block(pieces)
+    then, end = _parse_block(tokens)
     if re.match(r"else\s+if\s", end):
-        other, end = (_choice(end.split(None, 2)[2], pieces),), "end"
+        other, end = (_parse_conditional(end.split(None, 2)[2], tokens),), "end"
     elif end == "else":
-        other, end = _block(pieces)
+        other, end = _parse_block(tokens)
     if end != "end":
         raise ValueError(f"{{{{if {condition}}}}} has no {{{{end}}}}")
-    return _Choice(operator, operands, then, other)
+    return _Conditional(operator, operands, then, other)
 
 
-def _operands(text: str) -> tuple[_Value, ...]:
+def _parse_operands(text: str) -> tuple[_Value, ...]:
     operands: list[_Value] = []
     position = 0
-    while text[position:].strip(_BLANKS):
-        match = _OPERAND.match(text, position)
-        if match is None or (match[1] and match[1] not in FIELDS) or (match[2] and match[1] not in _TIMES):
+    while text[position:].strip(_WHITESPACE):
+        match = _OPERAND_PATTERN.match(text, position)
+        if match is None or (match[1] and match[1] not in FIELDS) or (match[2] and match[1] not in _TIME_FIELDS):
             raise _unsupported(text)
-        operands.append(_Value(match[1] or "", _constant(match[2] or match[3])))
+        operands.append(_Value(match[1] or "", _parse_string(match[2] or match[3])))
         position = match.end()
     return tuple(operands)
 
 
-def _constant(text: str | None) -> str:
+def _parse_string(text: str | None) -> str:
     """Return the value of a quoted text."""
     if text is None or text.startswith("`"):
         return (text or "").strip("`")

@@ -1,4 +1,5 @@
-"""How settings are declared and named."""
+"""Defines the types with which `settings.py` declares a node's settings, and lists the Dkron settings that are
+ignored."""
 
 from __future__ import annotations
 
@@ -33,7 +34,7 @@ class ValueKind(Enum):
     LIST = auto()
     """Several values: a repeated flag, a list in a file, or separated by commas anywhere."""
     PEERS = auto()
-    """Like a list of addresses, but an entry may be a provider's line, which has blanks and quotes."""
+    """Several addresses or cloud discovery specifications (`provider=aws …`), which may contain blanks and quotes."""
     TAGS = auto()
     """Several `name=value`: separated by commas or blanks in the environment, a map or a list of maps in a file."""
     LINES = auto()
@@ -70,7 +71,7 @@ class About:
     default: str = ""
     """Describes a default that is computed."""
     reloadable: bool = False
-    """Whether a running node applies a change on HUP."""
+    """Whether a running node applies a change on SIGHUP."""
     flag: str = ""
     """The flag's name if it differs from the field's."""
     older: str = ""
@@ -103,8 +104,8 @@ def variable(flag: str) -> str:
 
 
 def suggestion(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
-    """Return ` (did you mean …?)` if an allowed name is close to the wrong one, or is the only one with that word. Else
-    return an empty string."""
+    """Return ` (did you mean …?)` if an allowed name is similar to `wrong`, or is the only name that contains it as a
+    word. Otherwise return an empty string."""
     folded = {name.lower(): name for name in allowed}
     matches = difflib.get_close_matches(wrong.lower(), folded, n=1)
     if not matches:
@@ -114,7 +115,7 @@ def suggestion(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
 
 # ---- Keys of Dkron (of any version) that have no effect here. They are accepted with a warning.
 
-_REASONS = {
+_IGNORED_BY_REASON = {
     "metrics are always served at /metrics": ["otel-endpoint", "enable-prometheus"],
     "the election of the leader needs no tuning": [
         *("raft-multiplier", "raft-duration", "fast", "bootstrap", "node-id", "reconcileinterval"),
@@ -138,7 +139,7 @@ _REASONS = {
     "dkronpy never reports usage": ["disable-usage-stats"],
     "dkronpy has no such mode": ["devmode"],
 }
-IGNORED: dict[str, str] = {name: reason for reason, names in _REASONS.items() for name in names}
+IGNORED: dict[str, str] = {name: reason for reason, names in _IGNORED_BY_REASON.items() for name in names}
 """Why each key has no effect."""
 IGNORED_SWITCHES = frozenset(
     [
@@ -156,7 +157,7 @@ class Backend(StrEnum):
     """The store that holds jobs and runs in flight."""
 
     EMBEDDED = "embedded"
-    """SQLite in the data directory; for one server."""
+    """The servers keep the store themselves: a single server in SQLite, several in their own etcd."""
     ETCD = "etcd"
     CONSUL = "consul"
     ZOOKEEPER = "zookeeper"
@@ -179,9 +180,9 @@ class JobDirRemove(StrEnum):
     """How to handle a job that disappears from the job directory."""
 
     DISABLE = "disable"
-    """Disable it until it is back; keep its history."""
+    """Disable the job until it is back, and keep its history."""
     DELETE = "delete"
-    """Delete it with its history."""
+    """Delete the job and its history."""
 
 
 class Profile(StrEnum):

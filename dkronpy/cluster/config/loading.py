@@ -1,4 +1,4 @@
-"""Load the settings: flags override the environment, which overrides the file, which overrides the defaults."""
+"""Loads a node's settings. Flags override the environment, which overrides the file, which overrides the defaults."""
 
 from __future__ import annotations
 
@@ -52,62 +52,56 @@ def load(
 ) -> Loaded:
     """Load a node's settings from the arguments of `dkron agent`, the environment and the configuration file.
 
-    `search` replaces the directories in which the file is looked for. Arguments that belong to no flag are added to
-    `words`, or are problems without it. Raises ConfigError with every problem and its
-    place.
-    """
-    findings = Findings()
-    outer = (*KEYS.values(), CONFIG)
-    flags = read_flags(argv, outer, findings, words)
-    above = read_environment(environ, outer, findings) | flags
-    path = _file(above.pop("config", None), config_directories(environ) if search is None else search, findings)
-    given = above if path is None else read_file(path, KEYS.values(), findings) | above
-    given = dict(_printable(given, findings))
-    tokens = _tokens(given.get("http-token-file"), findings)
-    values: dict[str, Any] = {name.replace("-", "_"): item.value for name, item in given.items()}
+    `search` replaces the directories in which the file is looked for. Arguments that belong to no flag are appended to
+    `positional_arguments`, or are errors if that is None. Raises SettingsError with every problem and its source."""
+    diagnostics = Findings()
+    all_keys = (*KEYS.values(), CONFIG)
+    flags = read_flags(argv, all_keys, diagnostics, words)
+    overrides = read_environment(environ, all_keys, diagnostics) | flags
+    path = _choose_file(
+        overrides.pop("config", None), config_directories(environ) if search is None else search, diagnostics
+    )
+    raw = overrides if path is None else read_file(path, KEYS.values(), diagnostics) | overrides
+    raw = dict(_printable_values(raw, diagnostics))
+    tokens = _load_tokens(raw.get("http-token-file"), diagnostics)
+    values: dict[str, Any] = {name.replace("-", "_"): item.value for name, item in raw.items()}
     try:
         settings = Settings.model_validate({**values, "tokens": tokens})
     except ValidationError as error:
-        raise ConfigError([*findings.problems, *_problems(error, given)]) from None
-    if findings.problems:
-        raise ConfigError(findings.problems)
+        raise ConfigError([*diagnostics.problems, *_describe_errors(error, raw)]) from None
+    if diagnostics.problems:
+        raise ConfigError(diagnostics.problems)
+
+    def warn_unused(names: Iterable[str], reason: str) -> None:
+        diagnostics.warnings.extend(
+            f"{raw[name].where}: has no effect, because {reason}" for name in names if name in raw and raw[name].value
+        )
+
     if settings.backend is Backend.EMBEDDED:
-        findings.warnings.extend(
-            f"{given[name].where}: has no effect, because the embedded store is in data-dir {settings.data_dir}"
-            for name in _OF_SHARED_STORES
-            if name in given and given[name].value
-        )
+        warn_unused(_EXTERNAL_STORE_KEYS, f"the embedded store is in data-dir {settings.data_dir}")
     else:
-        findings.warnings.extend(
-            f"{given[name].where}: has no effect, because servers run an etcd only for the embedded store"
-            for name in ("etcd", "etcd-port", "etcd-quota")
-            if name in given
-        )
+        warn_unused(("etcd", "etcd-port", "etcd-quota"), "servers run an etcd only for the embedded store")
     if settings.history_server is None:
-        findings.warnings.extend(
-            f"{given[name].where}: has no effect, because the history is not in a database server"
-            for name in ("history-password", "history-password-file")
-            if name in given and given[name].value
+        warn_unused(("history-password", "history-password-file"), "the history is not in a database server")
+    if settings.oidc_issuer.startswith("http:") and urlsplit(settings.oidc_issuer).hostname not in _LOOPBACK_HOSTS:
+        diagnostics.warnings.append(
+            f"{raw['oidc-issuer'].where}: without TLS, others on the network can sign in as anybody: use https"
         )
-    if settings.oidc_issuer.startswith("http:") and urlsplit(settings.oidc_issuer).hostname not in _HERE:
-        findings.warnings.append(
-            f"{given['oidc-issuer'].where}: without TLS, others on the network can sign in as anybody: use https"
-        )
-    findings.warnings.extend(
-        f"{given['retry-join'].where}: {warning}" for lookup in settings.lookups for warning in lookup.warnings
+    diagnostics.warnings.extend(
+        f"{raw['retry-join'].where}: {warning}" for lookup in settings.lookups for warning in lookup.warnings
     )
     if settings.job_dir is not None and not settings.server:
-        findings.warnings.append(f"{given['job-dir'].where}: has no effect, because only servers read a job directory")
+        warn_unused(["job-dir"], "only servers read a job directory")
     for name in ("webhook", "pre-webhook"):
         endpoint, payload = f"{name}-endpoint", f"{name}-payload"
-        if endpoint in given and given[endpoint].value and not (payload in given and given[payload].value):
-            findings.warnings.append(f"{given[endpoint].where}: has no effect without {payload}")
-    source = {name: given[name].where if name in given else "default" for name in KEYS}
-    return Loaded(settings, tuple(findings.warnings), source, path)
+        if endpoint in raw and raw[endpoint].value and not (payload in raw and raw[payload].value):
+            diagnostics.warnings.append(f"{raw[endpoint].where}: has no effect without {payload}")
+    source = {name: raw[name].where if name in raw else "default" for name in KEYS}
+    return Loaded(settings, tuple(diagnostics.warnings), source, path)
 
 
-_HERE = ("localhost", "127.0.0.1", "::1")
-_OF_SHARED_STORES = tuple(name for name in KEYS if name.startswith("backend-"))
+_LOOPBACK_HOSTS = ("localhost", "127.0.0.1", "::1")
+_EXTERNAL_STORE_KEYS = tuple(name for name in KEYS if name.startswith("backend-"))
 
 
 def add_agent_arguments(parser: argparse.ArgumentParser, groups: Iterable[Group] = Group) -> None:
@@ -133,57 +127,57 @@ def config_directories(environ: Mapping[str, str]) -> list[Path]:
     return [Path("/etc/dkron"), *([Path(home) / ".dkron"] if home else []), Path("config")]
 
 
-def _file(config: Given | None, search: Sequence[Path], findings: Findings) -> Path | None:
+def _choose_file(config: Given | None, search: Sequence[Path], diagnostics: Findings) -> Path | None:
     """Return the file to read: the given one, or the first that exists."""
     if config is None:
-        return find_file(search, findings)
+        return find_file(search, diagnostics)
     text = str(config.value)
     if not text or not text.isprintable():
-        findings.problems.append(f"{config.where}: {text!r} is not a path")
+        diagnostics.problems.append(f"{config.where}: {text!r} is not a path")
         return None
     try:
         path = expand(text)
     except ValueError as error:
-        findings.problems.append(f"{config.where}: {error}")
+        diagnostics.problems.append(f"{config.where}: {error}")
         return None
     if not os.path.isfile(path):  # Path.is_file would raise without permission
-        findings.problems.append(f"{config.where}: no such file: {path}")
+        diagnostics.problems.append(f"{config.where}: no such file: {path}")
         return None
     return path
 
 
-def _printable(given: Mapping[str, Given], findings: Findings) -> Iterator[tuple[str, Given]]:
-    """Yield the values without control characters. They would garble a log, and only templates need line breaks."""
-    for name, item in given.items():
+def _printable_values(raw: Mapping[str, Given], diagnostics: Findings) -> Iterator[tuple[str, Given]]:
+    """Yield the values that have no control characters, and report the others: such characters would garble a log."""
+    for name, item in raw.items():
         parts = [item.value] if isinstance(item.value, str) else item.value
         if KEYS[name].kind in (ValueKind.TEXT, ValueKind.LINES):
             parts = re.split(r"[\r\n\t]", str(item.value))
-        wrong = next((character for part in parts for character in part if not character.isprintable()), None)
-        if wrong is None:
+        unprintable = next((character for part in parts for character in part if not character.isprintable()), None)
+        if unprintable is None:
             yield name, item
         else:
-            findings.problems.append(f"{item.where}: contains an unprintable character, {wrong!a}: remove it")
+            diagnostics.problems.append(f"{item.where}: contains an unprintable character, {unprintable!a}: remove it")
 
 
-def _tokens(given: Given | None, findings: Findings) -> tuple[object, ...]:
-    if given is None or not given.value:
+def _load_tokens(raw: Given | None, diagnostics: Findings) -> tuple[object, ...]:
+    if raw is None or not raw.value:
         return ()
     try:
-        path = expand(str(given.value))
+        path = expand(str(raw.value))
     except ValueError:
         return ()  # reported with the setting itself
     content: TokenFile = read_tokens(path)
-    findings.problems.extend(f"{given.where}: {problem}" for problem in content.problems)
-    findings.warnings.extend(content.warnings)
+    diagnostics.problems.extend(f"{raw.where}: {problem}" for problem in content.problems)
+    diagnostics.warnings.extend(content.warnings)
     return content.tokens
 
 
-def _problems(error: ValidationError, given: Mapping[str, Given]) -> Iterator[str]:
-    """Yield a line for each of pydantic's errors, with its place."""
+def _describe_errors(error: ValidationError, raw: Mapping[str, Given]) -> Iterator[str]:
+    """Yield a line for each of pydantic's errors, with the source of the value."""
     for detail in error.errors(include_url=False, include_input=False):
         if detail["type"] == "default_factory_not_called":
             continue  # it depends on an invalid field, which has its own error
         name = str(detail["loc"][0]).replace("_", "-") if detail["loc"] else ""
         reason = detail.get("ctx", {}).get("error", detail["msg"])
-        place = given[name].where if name in given else name
-        yield from (f"{place}: {line}" if place else line for line in str(reason).split("\n"))
+        source = raw[name].where if name in raw else name
+        yield from (f"{source}: {line}" if source else line for line in str(reason).split("\n"))

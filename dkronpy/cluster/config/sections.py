@@ -1,11 +1,10 @@
-"""The sections of `Settings` for notifications and for signing in."""
+"""Declares the settings for notifications and for signing in, as base classes of `Settings`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network
-from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
 
@@ -13,7 +12,8 @@ from pydantic import AfterValidator, BaseModel, Field
 
 from dkronpy.cluster.config import values
 from dkronpy.cluster.config.keys import About, Group, ValueKind
-from dkronpy.core.values.units import parse_duration
+from dkronpy.cluster.config.values import OptionalPath
+from dkronpy.core.values.units import DurationNs, parse_duration
 
 # ---- The settings of notifications and reports. All of them are part of `Settings`.
 
@@ -22,10 +22,10 @@ _about_notifications = partial(About, Group.NOTIFICATIONS, reloadable=True)
 
 
 class NotificationSettings(BaseModel):
-    """What and whom a server tells. Most of these settings are Dkron's, and have Dkron's names."""
+    """The settings of notifications and of reports after executions. Most come from Dkron, and have Dkron's names."""
 
     notify_after: Annotated[
-        int,
+        DurationNs,
         values.duration(0),
         About(
             Group.NOTIFICATIONS,
@@ -173,7 +173,7 @@ class SignInSettings(BaseModel):
         ),
     ] = Field(default="", repr=False)
     oidc_client_secret_file: Annotated[
-        Path | None, values.optional_path, _about_sign_in("FILE", "a file with that secret, read for each sign-in")
+        OptionalPath, _about_sign_in("FILE", "a file with that secret, read for each sign-in")
     ] = None
     oidc_scopes: Annotated[
         tuple[str, ...],
@@ -191,9 +191,7 @@ class SignInSettings(BaseModel):
         ),
     ] = ""
     oidc_ca_file: Annotated[
-        Path | None,
-        values.optional_path,
-        _about_sign_in("FILE", "the CA to trust for TLS to the provider; none means the system's CAs"),
+        OptionalPath, _about_sign_in("FILE", "the CA to trust for TLS to the provider; none means the system's CAs")
     ] = None
 
     auth_proxy_header: Annotated[
@@ -221,14 +219,14 @@ class SignInSettings(BaseModel):
         _about_sign_in("GROUP", "a group whose members have the role admin, or user:NAME for one person; repeatable"),
     ] = ()
     session_lifetime: Annotated[
-        int,
+        DurationNs,
         values.duration(parse_duration("1m")),
         _about_sign_in("DURATION", "how long a sign-in by OpenID Connect lasts"),
     ] = parse_duration("12h")
 
     @property
     def knows_people(self) -> bool:
-        """Whether people can sign in, so that requests are not let in without."""
+        """Whether users can sign in, in which case anonymous requests are rejected."""
         return bool(self.oidc_issuer or self.auth_proxy_header)
 
     @property
@@ -237,7 +235,7 @@ class SignInSettings(BaseModel):
 
     @property
     def name_claims(self) -> tuple[str, ...]:
-        """Where the provider says somebody's name: the first of them counts that is there."""
+        """The OpenID Connect claims that may hold a user's name, in order of preference."""
         return (self.oidc_name_claim,) if self.oidc_name_claim else ("preferred_username", "email")
 
     def sign_in_conflicts(self) -> Iterator[str]:

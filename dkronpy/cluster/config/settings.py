@@ -1,4 +1,4 @@
-"""The settings of one node. Each field declares one setting: its type, parser, help and default."""
+"""Declares the settings of a node. Each field has a setting's type, parser, help text and default."""
 
 from __future__ import annotations
 
@@ -27,10 +27,11 @@ from dkronpy.cluster.config.keys import (
 )
 from dkronpy.cluster.config.sections import NotificationSettings, SignInSettings
 from dkronpy.cluster.config.tokens import Token
+from dkronpy.cluster.config.values import OptionalPath, Switch
 from dkronpy.cluster.discovery.providers import Lookup
 from dkronpy.core.model.nodes.limits import parse_command
 from dkronpy.core.model.retention import NO_LIMIT
-from dkronpy.core.values.units import format_duration, parse_duration, parse_size
+from dkronpy.core.values.units import DurationNs, format_duration, parse_duration, parse_size
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE
 
@@ -45,11 +46,11 @@ RPC_PORT = 6868
 METRICS_PORT = 8947
 STATSD_PORT = 8125
 MIN_ETCD_QUOTA = parse_size("1GB")
-"""The log of the history may take 256 MB, and old revisions as much again."""
+"""The history's replication log may take 256 MB in etcd, and old revisions as much again."""
 MIN_LOST_AFTER = parse_duration("10s")
-"""A node that has lost contact may start runs for this long (ns), so no run counts as lost earlier."""
+"""A node that has lost contact may start runs for this long, so no run counts as lost earlier."""
 MIN_STANDBY_AFTER = parse_duration("10s")
-"""A cluster may be without a leader for nearly this long (ns) when one fails."""
+"""A cluster may be without a leader for nearly this long when one fails."""
 
 
 def _default_history(data: dict[str, Any]) -> str:
@@ -66,7 +67,7 @@ def _default_advertise(data: dict[str, Any]) -> Address:
 
 
 def etcd_port_for(rpc_port: int) -> int:
-    """Return the default port of etcd. It follows that of RPC, so that servers on one machine need no more options."""
+    """Return etcd's default port. It is derived from the RPC port, so servers on one machine need no extra option."""
     return rpc_port + 1000 if rpc_port + 1000 <= 65535 else rpc_port - 1000
 
 
@@ -76,17 +77,15 @@ def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
 
 
 class Settings(SignInSettings, NotificationSettings):
-    """A node's settings: checked, and with every default filled in. Durations are in ns; addresses are resolved.
+    """A node's settings: checked, and with every default filled in. Addresses are resolved.
 
-    Raises pydantic.ValidationError for invalid values; `load` turns that into ConfigError.
+    Raises pydantic.ValidationError for invalid values; `load` turns that into SettingsError.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     server: Annotated[
-        bool,
-        values.switch,
-        About(Group.NODE, "", "run as a server: serve the HTTP API and take part in electing the leader"),
+        Switch, About(Group.NODE, "", "run as a server: serve the HTTP API and take part in electing the leader")
     ] = False
     node_name: Annotated[
         str, values.name, About(Group.NODE, "NAME", "the node's name, unique in the cluster", "the host name")
@@ -140,8 +139,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
 
     http_token_file: Annotated[
-        Path | None,
-        values.optional_path,
+        OptionalPath,
         About(
             Group.SECURITY,
             "FILE",
@@ -150,20 +148,14 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = None
     http_cert_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.SECURITY, "FILE", "this server's certificate, for TLS on the HTTP API"),
+        OptionalPath, About(Group.SECURITY, "FILE", "this server's certificate, for TLS on the HTTP API")
     ] = None
-    http_key_file: Annotated[
-        Path | None, values.optional_path, About(Group.SECURITY, "FILE", "the private key of that certificate")
-    ] = None
+    http_key_file: Annotated[OptionalPath, About(Group.SECURITY, "FILE", "the private key of that certificate")] = None
     http_client_ca_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.SECURITY, "FILE", "only answer callers with a certificate that this CA has signed"),
+        OptionalPath, About(Group.SECURITY, "FILE", "only answer callers with a certificate that this CA has signed")
     ] = None
     allow_unauthenticated: Annotated[
-        bool, values.switch, About(Group.SECURITY, "", "accept HTTP requests without tokens from other machines")
+        Switch, About(Group.SECURITY, "", "accept HTTP requests without tokens from other machines")
     ] = False
     cors_origin: Annotated[
         tuple[str, ...],
@@ -185,9 +177,7 @@ class Settings(SignInSettings, NotificationSettings):
         values.gossip_key,
         About(Group.SECURITY, "KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
     ] = Field(default=None, repr=False)
-    allow_unencrypted: Annotated[bool, values.switch, About(Group.SECURITY, "", "accept other nodes without a key")] = (
-        False
-    )
+    allow_unencrypted: Annotated[Switch, About(Group.SECURITY, "", "accept other nodes without a key")] = False
     allow_su: Annotated[
         tuple[str, ...] | None,
         values.allowed(values.check_user),
@@ -225,21 +215,14 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = None
     rpc_cert_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.SECURITY, "FILE", "this node's certificate, for TLS between nodes"),
+        OptionalPath, About(Group.SECURITY, "FILE", "this node's certificate, for TLS between nodes")
     ] = None
-    rpc_key_file: Annotated[
-        Path | None, values.optional_path, About(Group.SECURITY, "FILE", "the private key of that certificate")
-    ] = None
+    rpc_key_file: Annotated[OptionalPath, About(Group.SECURITY, "FILE", "the private key of that certificate")] = None
     rpc_ca_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.SECURITY, "FILE", "the CA that signed all nodes' certificates"),
+        OptionalPath, About(Group.SECURITY, "FILE", "the CA that signed all nodes' certificates")
     ] = None
     rpc_tls_optional: Annotated[
-        bool,
-        values.switch,
+        Switch,
         About(
             Group.SECURITY,
             "",
@@ -264,7 +247,9 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = ()
     retry_interval: Annotated[
-        int, values.duration(1), About(Group.CLUSTER, "DURATION", "how long to wait between attempts of retry-join")
+        DurationNs,
+        values.duration(1),
+        About(Group.CLUSTER, "DURATION", "how long to wait between attempts of retry-join"),
     ] = parse_duration("30s")
     retry_max: Annotated[
         int,
@@ -280,7 +265,7 @@ class Settings(SignInSettings, NotificationSettings):
         Profile, values.choice(Profile), About(Group.CLUSTER, "NAME", "the timing of gossip: lan, wan or local")
     ] = Profile.LAN
     lost_after: Annotated[
-        int,
+        DurationNs,
         values.duration(MIN_LOST_AFTER),
         About(
             Group.CLUSTER,
@@ -298,7 +283,7 @@ class Settings(SignInSettings, NotificationSettings):
         About(Group.CLUSTER, "TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none"),
     ] = Field(default="", repr=False)
     standby_after: Annotated[
-        int,
+        DurationNs,
         values.duration(0),
         About(
             Group.CLUSTER,
@@ -322,8 +307,7 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = TakeOver.MAJORITY
     job_dir: Annotated[
-        Path | None,
-        values.optional_path,
+        OptionalPath,
         About(
             Group.STORAGE,
             "DIR",
@@ -397,16 +381,14 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = Field(default="", repr=False)
     backend_ca_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.STORAGE, "FILE", "the CA to trust for TLS to the store; none means the system's CAs"),
+        OptionalPath, About(Group.STORAGE, "FILE", "the CA to trust for TLS to the store; none means the system's CAs")
     ] = None
     backend_cert_file: Annotated[
-        Path | None, values.optional_path, About(Group.STORAGE, "FILE", "this node's certificate for the store")
+        OptionalPath, About(Group.STORAGE, "FILE", "this node's certificate for the store")
     ] = None
-    backend_key_file: Annotated[
-        Path | None, values.optional_path, About(Group.STORAGE, "FILE", "the private key of that certificate")
-    ] = None
+    backend_key_file: Annotated[OptionalPath, About(Group.STORAGE, "FILE", "the private key of that certificate")] = (
+        None
+    )
     keyspace: Annotated[str, values.keyspace, About(Group.STORAGE, "PREFIX", "the prefix of all keys in the store")] = (
         "dkron"
     )
@@ -433,9 +415,7 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = Field(default="", repr=False)
     history_password_file: Annotated[
-        Path | None,
-        values.optional_path,
-        About(Group.STORAGE, "FILE", "a file with that password, read again for each new connection"),
+        OptionalPath, About(Group.STORAGE, "FILE", "a file with that password, read again for each new connection")
     ] = None
     retention_count: Annotated[
         int,
@@ -443,7 +423,7 @@ class Settings(SignInSettings, NotificationSettings):
         About(Group.STORAGE, "NUMBER", "how many executions of each job the history keeps, or none"),
     ] = 1000
     retention_age: Annotated[
-        int | None,
+        DurationNs | None,
         values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps executions, or none", "none"),
     ] = None
@@ -458,7 +438,7 @@ class Settings(SignInSettings, NotificationSettings):
         About(Group.STORAGE, "NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
     ] = None
     retention_failed_age: Annotated[
-        int | None,
+        DurationNs | None,
         values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
     ] = None
@@ -468,7 +448,7 @@ class Settings(SignInSettings, NotificationSettings):
         About(Group.STORAGE, "SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
     ] = 256_000
     retention_activity: Annotated[
-        int | None,
+        DurationNs | None,
         values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps the audit log, or none"),
     ] = parse_duration("365d")
@@ -509,9 +489,7 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = None
     metrics_addr_jobs: Annotated[
-        bool,
-        values.switch,
-        About(Group.METRICS, "", "show the metrics of single jobs at metrics-addr, and so their names"),
+        Switch, About(Group.METRICS, "", "show the metrics of single jobs at metrics-addr, and so their names")
     ] = False
     metrics_quantiles: Annotated[
         tuple[float, ...],
@@ -524,9 +502,7 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = (0.01, 0.1, 0.5, 0.9, 0.99)
     metrics_dsari_names: Annotated[
-        bool,
-        values.switch,
-        About(Group.METRICS, "", "also serve the jobs' metrics under the names of dsari's exporter"),
+        Switch, About(Group.METRICS, "", "also serve the jobs' metrics under the names of dsari's exporter")
     ] = False
     statsd_addr: Annotated[
         Address | None,
@@ -562,8 +538,8 @@ class Settings(SignInSettings, NotificationSettings):
                 "add --advertise-addr with an address of this machine"
             )
         open_http = self.server and not self.http_addr.loopback
-        known = self.http_token_file or self.http_client_ca_file or self.demands_sign_in
-        if open_http and not (known or self.allow_unauthenticated):
+        authenticates = self.http_token_file or self.http_client_ca_file or self.demands_sign_in
+        if open_http and not (authenticates or self.allow_unauthenticated):
             yield (
                 f"http-addr {self.http_addr} is open to other machines: add --http-token-file FILE to require tokens, "
                 "or --allow-unauthenticated to accept everyone"
@@ -589,8 +565,8 @@ class Settings(SignInSettings, NotificationSettings):
                 yield f"backend-sentinel-username {self.backend_sentinel_username}: add backend-sentinel-password"
         if self.history_password and self.history_password_file:
             yield "history-password and history-password-file: set only one of them"
-        separate = self.history_password or self.history_password_file
-        if separate and self.history_server and urlsplit(self.history).password:
+        has_separate_password = self.history_password or self.history_password_file
+        if has_separate_password and self.history_server and urlsplit(self.history).password:
             yield "history: its URL has a password, too: remove it, or history-password and history-password-file"
         if (self.backend_cert_file is None) != (self.backend_key_file is None):
             yield "backend-cert-file and backend-key-file: set both or neither"
@@ -607,12 +583,13 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def demands_sign_in(self) -> bool:
-        """Whether HTTP requests need a token or a person who has signed in."""
+        """Whether HTTP requests need a token or a user who has signed in."""
         return bool(self.tokens) or self.knows_people
 
     @property
     def http_host(self) -> str:
-        """The host on which the API listens. If that is `bind-addr`'s, it has the same meaning."""
+        """The host on which the API listens. If it equals `bind-addr`'s host, it is extended to IPv6 like
+        `bind_host`."""
         return self.bind_host if self.http_addr.host == self.bind_addr.host else self.http_addr.host
 
     @property
@@ -625,7 +602,7 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def bind_host(self) -> str:
-        """The host on which gossip and RPC listen. All interfaces include IPv6 if the others reach this node by it."""
+        """The host on which gossip and RPC listen. 0.0.0.0 is extended to IPv6 if the advertised address is IPv6."""
         return EVERYWHERE if self.bind_addr.host == ALL_IPV4 and ":" in self.advertise_host else self.bind_addr.host
 
     @property
@@ -647,7 +624,7 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def lookups(self) -> list[Lookup]:
-        """The entries of `retry-join` that ask a provider."""
+        """The entries of `retry-join` that find nodes through a discovery provider, such as a cloud's API."""
         return [entry for entry in self.retry_join if isinstance(entry, Lookup)]
 
     @property
@@ -658,7 +635,8 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def history_server(self) -> str | None:
-        """The extra to install for the database that holds the history."""
+        """The kind of database server that holds the history, such as `postgresql`, or None. It names a pip extra
+        too."""
         return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
 
 

@@ -1,4 +1,5 @@
-"""Where the values of settings come from."""
+"""Reads the raw text of settings from flags, environment variables and files, and records where each value came
+from."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ from dkronpy.util.files.text import read_text
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 
-# ---- Reads the text of values in configuration files and variables. Each setting parses `8:30`, `no` or `0012` itself.
+# ---- Values stay text, because YAML would misread `8:30`, `no` or `0012`. Each setting has its own parser.
 
 SUFFIXES: Final = (".yml", ".yaml", ".json", ".toml")
 
@@ -43,12 +44,12 @@ def unquoted(text: str) -> str:
     return text[1:-1].strip() if len(text) > 1 and quote in "\"'" and text.find(quote, 1) == len(text) - 1 else text
 
 
-# ---- Read values as text from the command line, the environment and a file, each with its place.
+# ---- Read values as text from the command line, the environment and a file, each with its source.
 
 OTHER_SUFFIXES = (".hcl", ".properties")
 """Dkron reads these too; dkronpy does not."""
 
-_OTHER_VARIABLES = frozenset(
+_NON_SETTING_VARIABLES = frozenset(
     [
         *("DKRON_API_URL", "DKRON_API_TOKEN", "DKRON_API_CA_FILE", "DKRON_API_CERT_FILE", "DKRON_API_KEY_FILE"),
         "DKRON_SOURCE_TOKENS",
@@ -59,8 +60,8 @@ _OTHER_VARIABLES = frozenset(
         *("DKRON_JOB_LABEL", "DKRON_API_AUTH", "DKRON_TOKEN", "DKRON_NAMESPACE", "DKRON_SENTRY_CRON_URL"),
     ]
 )
-_SERVICE_NAME = re.compile(r"DKRON_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?)")
-_SERVICE_URL = re.compile(r"(tcp|udp|sctp)://.*")
+_SERVICE_NAME_PATTERN = re.compile(r"DKRON_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?)")
+_SERVICE_URL_PATTERN = re.compile(r"(tcp|udp|sctp)://.*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,89 +79,94 @@ class Findings:
     problems: list[str] = field(default_factory=list[str])
     warnings: list[str] = field(default_factory=list[str])
 
-    def ignored(self, name: str, where: str) -> None:
-        self.warnings.append(f"{where}: Dkron's {name} has no effect here: {IGNORED[name]}")
+    def ignored(self, name: str, source: str) -> None:
+        self.warnings.append(f"{source}: Dkron's {name} has no effect here: {IGNORED[name]}")
 
 
 def read_flags(
-    argv: Sequence[str], keys: Iterable[Key], findings: Findings, words: list[str] | None = None
+    argv: Sequence[str], keys: Iterable[Key], diagnostics: Findings, positionals: list[str] | None = None
 ) -> dict[str, Given]:
     """Read `--flag value`, `--flag=value`, `--switch` and `--switch=false`, with one dash or two. Other arguments are
-    problems, or are added to `words`."""
+    problems, or are added to `positionals`."""
     flags = {name: key for key in keys for name in _names(key.flag, key)}
-    given: dict[str, Given] = {}
+    settings: dict[str, Given] = {}
     arguments = iter(argv)
-    before = line = ""
+    previous_flag = discovery_flag = ""
     for argument in arguments:
-        if line and not argument.startswith("-") and (words is None or is_line(argument)):
-            # The shell has split the line, and this part may be a secret.
-            if (problem := f"{line}: put the provider's whole line in single quotes") not in findings.problems:
-                findings.problems.append(problem)
+        if discovery_flag and not argument.startswith("-") and (positionals is None or is_line(argument)):
+            # The shell has split an unquoted `provider=…` specification, and this part may be a secret.
+            if (
+                problem := f"{discovery_flag}: put the provider's whole line in single quotes"
+            ) not in diagnostics.problems:
+                diagnostics.problems.append(problem)
             continue
-        if words is not None and not argument.startswith("-"):
-            words.append(argument)
+        if positionals is not None and not argument.startswith("-"):
+            positionals.append(argument)
             continue
         name, equals, text = argument.lstrip("-").partition("=")
         if not argument.startswith("-") or argument.startswith("---"):
-            hint = f": write {before}={argument}" if before.lstrip("-") in flags else ""
+            hint = f": write {previous_flag}={argument}" if previous_flag.lstrip("-") in flags else ""
             hint = ": write it with two hyphens" if argument[:1] in ("–", "—") else hint
-            findings.problems.append(f'unexpected argument "{argument}"{hint}')
-            before = ""
+            diagnostics.problems.append(f'unexpected argument "{argument}"{hint}')
+            previous_flag = ""
             continue
-        before = where = f"--{name}"
+        previous_flag = source = f"--{name}"
         key = flags.get(name)
         if key is None and name not in IGNORED:
-            findings.problems.append(f"{where}: unknown flag{suggestion(name, flags, '--')}")
+            diagnostics.problems.append(f"{source}: unknown flag{suggestion(name, flags, '--')}")
             continue
         is_switch = name in IGNORED_SWITCHES if key is None else key.kind is ValueKind.SWITCH
         if not equals:
             value = "true" if is_switch else next(arguments, None)
             if value is None or (value.startswith("--") and value.partition("=")[0][2:] in flags):
-                findings.problems.append(
-                    f"{where}: the value is missing: write {where}={key.about.placeholder if key else 'VALUE'}"
+                diagnostics.problems.append(
+                    f"{source}: the value is missing: write {source}={key.about.placeholder if key else 'VALUE'}"
                 )
                 if value is None:
                     break
+                # The next argument is another flag, so put it back.
                 arguments = iter([value, *arguments])
                 continue
             text = value
-        line = where if key is not None and key.kind is ValueKind.PEERS and is_line(text) else ""
+        discovery_flag = source if key is not None and key.kind is ValueKind.PEERS and is_line(text) else ""
         if key is None:
-            findings.ignored(name, where)
+            diagnostics.ignored(name, source)
         else:
-            value = _value(text, key.kind, where, findings)
-            earlier = given[key.name].value if key.name in given and isinstance(value, list) else []
-            given[key.name] = Given([*earlier, *value] if isinstance(value, list) else value, where)
-    return given
+            value = _value(text, key.kind, source, diagnostics)
+            earlier = settings[key.name].value if key.name in settings and isinstance(value, list) else []
+            settings[key.name] = Given([*earlier, *value] if isinstance(value, list) else value, source)
+    return settings
 
 
-def read_environment(environ: Mapping[str, str], keys: Iterable[Key], findings: Findings) -> dict[str, Given]:
+def read_environment(environ: Mapping[str, str], keys: Iterable[Key], diagnostics: Findings) -> dict[str, Given]:
     """Read the DKRON_… variables. An empty value counts as not set, even in quotes."""
     variables = {variable(name).removeprefix(PREFIX): key for key in keys for name in _names(key.flag, key)}
     ignored = {variable(name): name for name in IGNORED}
-    given: dict[str, Given] = {}
+    settings: dict[str, Given] = {}
     for name, text in environ.items():
         if name != name.upper() and name.upper().removeprefix(PREFIX) in variables:
-            findings.warnings.append(f"{name}: has no effect: write {name.upper()}")
+            diagnostics.warnings.append(f"{name}: has no effect: write {name.upper()}")
         if not (name.startswith(PREFIX) and text and unquoted(text)):
             continue
-        if name in _OTHER_VARIABLES or _is_service(name, text):
+        if name in _NON_SETTING_VARIABLES or _is_kubernetes_variable(name, text):
             continue
         word = name.removeprefix(PREFIX)
         key = variables.get(word)
         if key is not None:
             if key.kind not in (ValueKind.TEXT, ValueKind.HEADERS) and re.search(r"\s#", text):
-                findings.warnings.append(f"{name}: the # is part of the value: put comments on their own lines")
-            value = _value(text, key.kind, name, findings, _BLANKS if key.kind is ValueKind.TAGS else None)
-            _add(given, key, Given(value, name), findings, older=name != key.variable)
+                diagnostics.warnings.append(f"{name}: the # is part of the value: put comments on their own lines")
+            value = _value(
+                text, key.kind, name, diagnostics, _TAG_VARIABLE_SEPARATOR if key.kind is ValueKind.TAGS else None
+            )
+            _add(settings, key, Given(value, name), diagnostics, older=name != key.variable)
         elif name in ignored:
-            findings.ignored(ignored[name], name)
+            diagnostics.ignored(ignored[name], name)
         else:
-            findings.problems.append(f"{name}: unknown variable{suggestion(word, variables, PREFIX)}")
-    return given
+            diagnostics.problems.append(f"{name}: unknown variable{suggestion(word, variables, PREFIX)}")
+    return settings
 
 
-def find_file(search: Sequence[Path], findings: Findings) -> Path | None:
+def find_file(search: Sequence[Path], diagnostics: Findings) -> Path | None:
     """Return the first dkron.yml, .yaml, .json or .toml in the directories."""
     file: Path | None = None
     for directory in search:
@@ -169,75 +175,81 @@ def find_file(search: Sequence[Path], findings: Findings) -> Path | None:
             if not os.path.exists(candidate):  # Path.exists would raise without permission
                 continue
             if suffix in OTHER_SUFFIXES:
-                findings.warnings.append(f"{candidate}: ignored: convert it to {_suffixes()}")
+                diagnostics.warnings.append(f"{candidate}: ignored: convert it to {_suffixes()}")
             elif file is not None:
-                findings.warnings.append(f"{candidate}: ignored: {file} comes first")
+                diagnostics.warnings.append(f"{candidate}: ignored: {file} comes first")
             else:
                 file = candidate
     return file
 
 
-def read_file(path: Path, keys: Iterable[Key], findings: Findings) -> dict[str, Given]:
+def read_file(path: Path, keys: Iterable[Key], diagnostics: Findings) -> dict[str, Given]:
     """Read a configuration file in the format of its suffix."""
     if path.suffix.lower() not in SUFFIXES:
-        findings.problems.append(f"{path}: the name of a configuration file must end in {_suffixes()}")
+        diagnostics.problems.append(f"{path}: the name of a configuration file must end in {_suffixes()}")
         return {}
     try:
         content = read_config(path)
     except OSError as error:
-        findings.problems.append(f"{path}: can't be read: {error.strerror}")
+        diagnostics.problems.append(f"{path}: can't be read: {error.strerror}")
         return {}
     except ValueError as error:
-        findings.problems.append(f"{path}: {error}")
+        diagnostics.problems.append(f"{path}: {error}")
         return {}
     if content is None:
         return {}
     if not isinstance(content, dict):
-        findings.problems.append(f"{path}: must contain keys and values, such as log-level: debug")
+        diagnostics.problems.append(f"{path}: must contain keys and values, such as log-level: debug")
         return {}
-    return _from_map(cast("dict[object, object]", content), path, keys, findings)
+    return _from_map(cast("dict[object, object]", content), path, keys, diagnostics)
 
 
-def _from_map(content: dict[object, object], path: Path, keys: Iterable[Key], findings: Findings) -> dict[str, Given]:
-    names = {_folded(name): key for key in keys for name in _names(key.name, key)}
-    ignored = {_folded(name): name for name in IGNORED}
-    given: dict[str, Given] = {}
-    places: dict[str, str] = {}
-    for name, value in _flat(content, names):
-        where, folded = f"{path}: {name}", _folded(name)
-        key = names.get(folded)
-        if folded in ignored:
-            findings.ignored(ignored[folded], str(path))
+def _from_map(
+    content: dict[object, object], path: Path, keys: Iterable[Key], diagnostics: Findings
+) -> dict[str, Given]:
+    names = {_normalize_key(name): key for key in keys for name in _names(key.name, key)}
+    ignored = {_normalize_key(name): name for name in IGNORED}
+    settings: dict[str, Given] = {}
+    spellings: dict[str, str] = {}
+    for name, value in _flatten(content, names):
+        source, normalized = f"{path}: {name}", _normalize_key(name)
+        key = names.get(normalized)
+        if normalized in ignored:
+            diagnostics.ignored(ignored[normalized], str(path))
         elif key is None:
             allowed = [other for each in names.values() for other in _names(each.name, each)]
-            findings.problems.append(f"{where}: unknown key{suggestion(name, allowed)}")
-        elif folded in places:
-            findings.problems.append(f"{where}: is the same setting as {places[folded]}: keep one of them")
+            diagnostics.problems.append(f"{source}: unknown key{suggestion(name, allowed)}")
+        elif normalized in spellings:
+            diagnostics.problems.append(f"{source}: is the same setting as {spellings[normalized]}: keep one of them")
         elif value is not None:
             try:
                 _add(
-                    given, key, Given(_file_value(value, key.kind), where), findings, older=folded != _folded(key.name)
+                    settings,
+                    key,
+                    Given(_file_value(value, key.kind), source),
+                    diagnostics,
+                    older=normalized != _normalize_key(key.name),
                 )
             except ValueError as error:
-                findings.problems.append(f"{where}: {error}")
+                diagnostics.problems.append(f"{source}: {error}")
         elif key.kind is ValueKind.SWITCH:
-            findings.warnings.append(f"{where}: has no value, so it has no effect: write true or false")
-        places.setdefault(folded, name)
-    return given
+            diagnostics.warnings.append(f"{source}: has no value, so it has no effect: write true or false")
+        spellings.setdefault(normalized, name)
+    return settings
 
 
-def _folded(name: str) -> str:
+def _normalize_key(name: str) -> str:
     """Return a key in the form that all its spellings share: `node-name`, `node_name`, `NodeName`."""
     return re.sub(r"[-_\s]", "", name).lower()
 
 
-def _flat(content: dict[object, object], names: Container[str], outer: str = "") -> Iterator[tuple[str, object]]:
+def _flatten(content: dict[object, object], names: Container[str], outer: str = "") -> Iterator[tuple[str, object]]:
     """Yield the keys and their values. `log: {level: debug}` is `log-level`."""
     for name, value in content.items():
         full = f"{outer}{name}"
         inner = cast("dict[object, object]", value) if isinstance(value, dict) else {}
-        if any(_folded(f"{full}{part}") in names for part in inner):
-            yield from _flat(inner, names, f"{full}-")
+        if any(_normalize_key(f"{full}{part}") in names for part in inner):
+            yield from _flatten(inner, names, f"{full}-")
         else:
             yield full, value
 
@@ -248,25 +260,27 @@ def _names(name: str, key: Key) -> Iterator[str]:
         yield key.about.older
 
 
-def _add(given: dict[str, Given], key: Key, item: Given, findings: Findings, *, older: bool) -> None:
+def _add(settings: dict[str, Given], key: Key, item: Given, diagnostics: Findings, *, older: bool) -> None:
     """Add a value. If the key is there under both of its names, the newer name counts."""
-    if key.name in given:
-        loser = item if older else given[key.name]
-        findings.warnings.append(f"{loser.where}: has no effect, because {key.name} is set, too")
+    if key.name in settings:
+        overridden = item if older else settings[key.name]
+        diagnostics.warnings.append(f"{overridden.where}: has no effect, because {key.name} is set, too")
         if older:
             return
-    given[key.name] = item
+    settings[key.name] = item
 
 
-def _value(text: str, kind: ValueKind, where: str, findings: Findings, separator: str | None = None) -> str | list[str]:
+def _value(
+    text: str, kind: ValueKind, source: str, diagnostics: Findings, separator: str | None = None
+) -> str | list[str]:
     """Return the value of a flag or variable, split if the key has several."""
     if kind in (ValueKind.EXACT, ValueKind.TEXT):
         if unquoted(text) != text.strip():
-            findings.warnings.append(f"{where}: the quotes are part of the value: remove them unless you mean that")
+            diagnostics.warnings.append(f"{source}: the quotes are part of the value: remove them unless you mean that")
         return text
     if kind is ValueKind.PEERS:
-        return _peers(text)
-    return _parts(text, kind, separator) if kind in _SEPARATORS else unquoted(text)
+        return _split_peers(text)
+    return _split_values(text, kind, separator) if kind in _SEPARATORS else unquoted(text)
 
 
 def _file_value(value: object, kind: ValueKind) -> str | list[str]:
@@ -282,7 +296,7 @@ def _file_value(value: object, kind: ValueKind) -> str | list[str]:
         case ValueKind.PEERS if isinstance(value, list):
             return [part for item in cast("list[object]", value) for part in _peer_parts(scalar_text(item))]
         case ValueKind.PEERS:
-            return _peers(scalar_text(value))
+            return _split_peers(scalar_text(value))
         case ValueKind.TAGS:
             return list(_file_tags(value))
 
@@ -290,7 +304,7 @@ def _file_value(value: object, kind: ValueKind) -> str | list[str]:
 def _file_parts(value: object, kind: ValueKind) -> Iterable[str]:
     if kind is ValueKind.HEADERS and isinstance(value, dict):
         return [f"{name}:{scalar_text(text)}" for name, text in cast("dict[object, object]", value).items()]
-    return _parts(scalar_text(value), kind)
+    return _split_values(scalar_text(value), kind)
 
 
 def _file_tags(value: object) -> Iterator[str]:
@@ -306,22 +320,22 @@ def _file_tags(value: object) -> Iterator[str]:
                 raise ValueError("must be a map or a list of maps, such as role: web")
             yield from _file_tags(item)
     else:
-        yield from _parts(scalar_text(value), ValueKind.TAGS)
+        yield from _split_values(scalar_text(value), ValueKind.TAGS)
 
 
-_BLANKS = r";\s*(?=[^\s=,;]+=)|[,\s]"
-"""What separates the tags in a variable. Every part must be a tag."""
+_TAG_VARIABLE_SEPARATOR = r";\s*(?=[^\s=,;]+=)|[,\s]"
+"""The regular expression that separates the tags in an environment variable, where any blank does."""
 _SEPARATORS = {
     ValueKind.LIST: r"[,;\s](?![^{}]{0,99}\}\})",
     ValueKind.LINES: r"\n",
     ValueKind.TAGS: r",|(?<![\s;])[\s;]+(?=[^\s=,;]+=)",
     ValueKind.HEADERS: r"\n|,(?=\s*[\w-]+\s*:(?!//))",
 }
-"""What separates the parts of a text. These stay whole: the template `{{ GetPrivateIP }}`, the tag `about=a b` and the
-header `Accept:text/html, text/plain`."""
+"""The regular expression that separates the values of each kind. It does not split the template `{{ GetPrivateIP }}`,
+the tag `about=a b` or the header `Accept:text/html, text/plain`."""
 
 
-def _parts(text: str, kind: ValueKind, separator: str | None = None) -> list[str]:
+def _split_values(text: str, kind: ValueKind, separator: str | None = None) -> list[str]:
     """Split a text into its values, without the blanks and quotes around them."""
     parts = [part for part in map(unquoted, re.split(separator or _SEPARATORS[kind], unquoted(text))) if part]
     if kind is not ValueKind.TAGS:
@@ -329,23 +343,25 @@ def _parts(text: str, kind: ValueKind, separator: str | None = None) -> list[str
     return ["=".join([name.strip(), *map(unquoted, rest)]) for name, *rest in (part.split("=", 1) for part in parts)]
 
 
-def _peers(text: str) -> list[str]:
-    """Split a text into addresses and the lines of providers."""
+def _split_peers(text: str) -> list[str]:
+    """Split a text into addresses and discovery specifications (`provider=aws …`)."""
     if not is_line(text):
-        return _parts(text, ValueKind.LIST)
+        return _split_values(text, ValueKind.LIST)
     return [part for entry in entries(unquoted(text)) for part in _peer_parts(entry)]
 
 
 def _peer_parts(entry: str) -> list[str]:
-    """Return a provider's line with blanks for line breaks, or the addresses in any other entry."""
+    """Return a discovery specification as a single line, or else the addresses in the entry."""
     if not is_line(entry):
-        return _parts(entry, ValueKind.LIST)
+        return _split_values(entry, ValueKind.LIST)
     return [re.sub(r"[\r\n\t]", " ", unquoted(entry))]
 
 
-def _is_service(name: str, text: str) -> bool:
-    """Return whether Kubernetes set the variable for a service named dkron…"""
-    return bool(_SERVICE_NAME.fullmatch(name) or (name.endswith("_PORT") and _SERVICE_URL.fullmatch(text)))
+def _is_kubernetes_variable(name: str, text: str) -> bool:
+    """Return whether Kubernetes has set the variable for a service whose name begins with "dkron"."""
+    return bool(
+        _SERVICE_NAME_PATTERN.fullmatch(name) or (name.endswith("_PORT") and _SERVICE_URL_PATTERN.fullmatch(text))
+    )
 
 
 def _suffixes() -> str:

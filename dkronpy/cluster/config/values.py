@@ -1,7 +1,6 @@
-"""Parse the texts of settings into typed values. Each ValueError says what was written and what is allowed.
+"""Provides the pydantic validators that parse the text of settings. Each ValueError says what is allowed.
 
-A source yields a text, a list of texts, or for tags a list of `name=value`. Values that are already typed pass through.
-"""
+The input is a text, a list of texts, or for tags a list of `name=value`. Values that are already typed pass through."""
 
 from __future__ import annotations
 
@@ -12,7 +11,7 @@ from enum import Enum, StrEnum
 from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator
@@ -25,25 +24,26 @@ from dkronpy.core.model.retention import MOST_RUNS as MAX_COUNT
 from dkronpy.core.options.executors import BUILT_IN
 from dkronpy.core.options.processors import syslog_address
 from dkronpy.core.values.scalars import as_switch
-from dkronpy.core.values.units import format_duration, format_size, parse_duration, parse_size
+from dkronpy.core.values.units import DurationNs, format_duration, format_size, parse_duration, parse_size
 from dkronpy.plugins.found import EXECUTORS, offered
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-_WHOLE = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")
-"""A whole number. Spreadsheets and some programs write 3.0, but many people mean a thousand by 1.000."""
-_NAME = re.compile(r"[A-Za-z0-9._-]{1,128}")
-_KEYSPACE = re.compile(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*")
-_ORIGIN = re.compile(r"https?://[a-z0-9.-]+(:[0-9]{1,5})?|https?://\[[0-9a-f:]+\](:[0-9]{1,5})?")
-_WEB_ADDRESS = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(/[A-Za-z0-9._~/%-]*)?")
-_QUANTILE = re.compile(r"0?\.[0-9]{1,17}|0|1(\.0+)?")
-_HEADER = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
-_STATSD_TAG = re.compile(r"[^\s|#,]+")
-_KEY_SIZES = (16, 24, 32)
-_KEY_FORM = "it must be base64 of 16, 24 or 32 bytes; dkron keygen makes one"
+_INTEGER_PATTERN = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")
+"""Up to two decimal zeros are accepted, because some programs write 3.0. 1.000 is not: it may mean a thousand."""
+_NAME_PATTERN = re.compile(r"[A-Za-z0-9._-]{1,128}")
+_HELO_PATTERN = re.compile(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]")
+_KEYSPACE_PATTERN = re.compile(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*")
+_ORIGIN_PATTERN = re.compile(r"https?://[a-z0-9.-]+(:[0-9]{1,5})?|https?://\[[0-9a-f:]+\](:[0-9]{1,5})?")
+_WEB_ADDRESS_PATTERN = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(/[A-Za-z0-9._~/%-]*)?")
+_QUANTILE_PATTERN = re.compile(r"0?\.[0-9]{1,17}|0|1(\.0+)?")
+_HEADER_NAME_PATTERN = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+_STATSD_TAG_PATTERN = re.compile(r"[^\s|#,]+")
+_KEY_SIZES_BYTES = (16, 24, 32)
+_KEY_FORMAT_HINT = "it must be base64 of 16, 24 or 32 bytes; dkron keygen makes one"
 SYSLOG = "syslog"
-"""As `activity-log`: the syslog daemon of this machine."""
+"""The value of `activity-log` that selects this machine's syslog daemon."""
 HISTORY_EXTRAS = {
     "postgresql": "postgresql",
     "postgres": "postgresql",
@@ -55,6 +55,26 @@ HISTORY_EXTRAS = {
 """The schemes of databases that can hold the history, with the extra to install for each."""
 
 
+def _from_text(parse: Callable[[str], object], *, optional: bool = False) -> BeforeValidator:
+    """Return a validator that applies `parse` to a text. With `optional`, an empty text gives None."""
+
+    def validate(value: Any) -> Any:
+        if optional and value == "":
+            return None
+        return parse(value) if isinstance(value, str) else value
+
+    return BeforeValidator(validate)
+
+
+def _matching(pattern: re.Pattern[str], requirement: str, *, allow_empty: bool = True) -> BeforeValidator:
+    def validate(text: str) -> str:
+        if (text or not allow_empty) and not pattern.fullmatch(text):
+            raise ValueError(f'"{text}" must be {requirement}')
+        return text
+
+    return _from_text(validate)
+
+
 def _switch(value: Any) -> Any:
     on = as_switch(value)
     if isinstance(on, str):
@@ -62,17 +82,17 @@ def _switch(value: Any) -> Any:
     return on
 
 
-switch = BeforeValidator(_switch)
+Switch: TypeAlias = Annotated[bool, BeforeValidator(_switch)]
 
 
-def whole(least: int, most: int) -> BeforeValidator:
+def whole(minimum: int, maximum: int) -> BeforeValidator:
     """Parse a whole number within bounds."""
 
     def parse(value: Any) -> Any:
         text = str(value)
-        match = _WHOLE.fullmatch(text)
-        if match is None or not least <= int(match[1]) <= most:
-            raise ValueError(f'"{text}" must be a whole number from {least} to {most}')
+        match = _INTEGER_PATTERN.fullmatch(text)
+        if match is None or not minimum <= int(match[1]) <= maximum:
+            raise ValueError(f'"{text}" must be a whole number from {minimum} to {maximum}')
         return int(match[1])
 
     return BeforeValidator(parse)
@@ -82,7 +102,7 @@ def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = 
     """Parse how much the history keeps, or `none` for no limit. Rejects 0: it would keep nothing, but users may expect
     it to mean no limit. If there is a usual `unit`, also rejects a number without one: 90 seconds is not 90 days."""
 
-    def checked(value: Any) -> Any:
+    def validate(value: Any) -> Any:
         if value is None or str(value).lower() in ("", "none"):
             return no_limit
         if unit and isinstance(value, str) and re.fullmatch(r"[0-9.]*[1-9][0-9.]*", value):
@@ -94,7 +114,7 @@ def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = 
             raise ValueError(f'"{value}" would keep nothing: write none for no limit')
         return amount
 
-    return BeforeValidator(checked)
+    return BeforeValidator(validate)
 
 
 age = limit(partial(parse_duration, years=True), unit="d")
@@ -103,7 +123,7 @@ age = limit(partial(parse_duration, years=True), unit="d")
 
 def parse_count(text: str) -> int:
     """Return a number of executions. Raises ValueError."""
-    match = _WHOLE.fullmatch(text)
+    match = _INTEGER_PATTERN.fullmatch(text)
     if match is None or int(match[1]) > MAX_COUNT:
         raise ValueError(f'"{text}" must be a whole number from 1 to {MAX_COUNT}, or none')
     return int(match[1])
@@ -126,25 +146,25 @@ def choice(members: type[StrEnum], aliases: Mapping[str, str] | None = None) -> 
     return BeforeValidator(parse)
 
 
-def duration(least: int = 0) -> BeforeValidator:
-    """Parse a duration of at least `least` ns; a number is taken as ns."""
+def duration(minimum: DurationNs = 0) -> BeforeValidator:
+    """Parse a duration of at least `minimum`. A value that is already an int is in nanoseconds."""
 
     def parse(value: Any) -> Any:
         ns = parse_duration(value, years=True) if isinstance(value, str) else value
-        if isinstance(ns, int) and ns < least:
-            raise ValueError(f'"{value}" is too short: it must be at least {format_duration(least)}')
+        if isinstance(ns, int) and ns < minimum:
+            raise ValueError(f'"{value}" is too short: it must be at least {format_duration(minimum)}')
         return ns
 
     return BeforeValidator(parse)
 
 
-def size(least: int) -> BeforeValidator:
+def size(minimum: int) -> BeforeValidator:
     """Parse a size of at least `least` bytes."""
 
     def parse(value: Any) -> Any:
         amount = parse_size(value) if isinstance(value, str) else value
-        if amount < least:
-            raise ValueError(f'"{value}" is too small: write at least {format_size(least)}')
+        if amount < minimum:
+            raise ValueError(f'"{value}" is too small: write at least {format_size(minimum)}')
         return amount
 
     return BeforeValidator(parse)
@@ -152,19 +172,17 @@ def size(least: int) -> BeforeValidator:
 
 def address(default_port: int) -> BeforeValidator:
     """Parse an address to listen on."""
-    return BeforeValidator(lambda value: parse_address(value, default_port) if isinstance(value, str) else value)
+    return _from_text(lambda text: parse_address(text, default_port))
 
 
 def optional_address(default_port: int) -> BeforeValidator:
     """Parse an address to listen on; an empty text means none."""
-    return BeforeValidator(
-        lambda value: None if value == "" else parse_address(value, default_port) if isinstance(value, str) else value
-    )
+    return _from_text(lambda text: parse_address(text, default_port), optional=True)
 
 
 def peer(value: str, default_port: int) -> Address:
     """Return the address of another node. Raises ValueError if no node can be reached there."""
-    if is_line(value):  # it may hold a secret
+    if is_line(value):  # A discovery specification may hold a secret, so the error doesn't quote it.
         raise ValueError("only retry-join can ask a provider: use that, or write HOST or HOST:PORT")
     address = parse_address(value, default_port)
     if address.unspecified or not address.port:
@@ -173,7 +191,7 @@ def peer(value: str, default_port: int) -> Address:
 
 
 def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
-    """Parse the addresses of other nodes, and with `providers` also the lines that ask for them."""
+    """Parse the addresses of other nodes, and with `providers` also discovery specifications (`provider=aws …`)."""
 
     def parse(item: Any) -> Any:
         if not isinstance(item, str):
@@ -185,14 +203,12 @@ def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
 
 def optional_peer(default_port: int) -> BeforeValidator:
     """Parse the address of another program; an empty text means none."""
-    return BeforeValidator(
-        lambda value: None if value == "" else peer(value, default_port) if isinstance(value, str) else value
-    )
+    return _from_text(lambda text: peer(text, default_port), optional=True)
 
 
 def parse_quantile(text: str) -> float:
     """Return a quantile. Raises ValueError."""
-    if not _QUANTILE.fullmatch(text.strip()):
+    if not _QUANTILE_PATTERN.fullmatch(text.strip()):
         raise ValueError(f'"{text.strip()}" must be a number from 0 to 1, as in 0.99')
     return float(text)
 
@@ -206,7 +222,7 @@ quantiles = BeforeValidator(
 def _header(text: str) -> tuple[str, str]:
     """Return the name and the value. Raises ValueError, which shows neither, because the value may be a secret."""
     header, colon, value = text.partition(":")
-    if not colon or not _HEADER.fullmatch(header.strip()):
+    if not colon or not _HEADER_NAME_PATTERN.fullmatch(header.strip()):
         raise ValueError("each header must be NAME:VALUE, such as Content-Type:application/json")
     return header.strip(), value.strip()
 
@@ -225,7 +241,7 @@ template = AfterValidator(_template)
 
 def _statsd_tags(value: Any) -> Any:
     for tag in value:
-        if not _STATSD_TAG.fullmatch(str(tag)):
+        if not _STATSD_TAG_PATTERN.fullmatch(str(tag)):
             raise ValueError(f'"{tag}" must be a name or NAME:VALUE, such as role:web, without blanks, | or #')
     return tuple(map(str, value))
 
@@ -233,37 +249,22 @@ def _statsd_tags(value: Any) -> Any:
 statsd_tags = BeforeValidator(_statsd_tags)
 
 
-def _name(value: Any) -> Any:
-    if isinstance(value, str) and not _NAME.fullmatch(value):
-        raise ValueError(f'"{value}" must be 1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores')
-    return value
+name = _matching(_NAME_PATTERN, "1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores", allow_empty=False)
+keyspace = _matching(
+    _KEYSPACE_PATTERN,
+    "parts of letters (A-Z, a-z), digits, dots, dashes or underscores, separated by single slashes",
+    allow_empty=False,
+)
 
 
-name = BeforeValidator(_name)
-
-
-def _keyspace(value: Any) -> Any:
-    if isinstance(value, str) and not _KEYSPACE.fullmatch(value):
-        raise ValueError(
-            f'"{value}" must be parts of letters (A-Z, a-z), digits, dots, dashes or underscores, '
-            "separated by single slashes"
-        )
-    return value
-
-
-keyspace = BeforeValidator(_keyspace)
-
-
-def _path(value: Any) -> Any:
-    if not isinstance(value, str):
-        return value
+def _path(value: str) -> Path:
     if not value:
         raise ValueError("the path is empty")
     return expand(value)
 
 
-path = BeforeValidator(_path)
-optional_path = BeforeValidator(lambda value: None if value == "" else _path(value))
+path = _from_text(_path)
+OptionalPath: TypeAlias = Annotated[Path | None, _from_text(_path, optional=True)]
 
 
 def _activity_log(value: Any) -> Any:
@@ -309,7 +310,7 @@ history = BeforeValidator(_history)
 def _origins(value: Any) -> Any:
     origins = tuple(str(item).lower().rstrip("/") for item in value)
     for origin in origins:
-        if origin != "*" and not _ORIGIN.fullmatch(origin):
+        if origin != "*" and not _ORIGIN_PATTERN.fullmatch(origin):
             raise ValueError(
                 f'"{origin}" is not an origin: write https://HOST or https://HOST:PORT, or * for every site'
             )
@@ -320,7 +321,7 @@ origins = BeforeValidator(_origins)
 
 
 def _web_address(value: Any) -> Any:
-    if value and isinstance(value, str) and not _WEB_ADDRESS.fullmatch(value):
+    if value and isinstance(value, str) and not _WEB_ADDRESS_PATTERN.fullmatch(value):
         raise ValueError(f'"{value}" must be an address such as https://cron.example.com or https://example.com/cron')
     return value.rstrip("/") if isinstance(value, str) else value
 
@@ -332,32 +333,10 @@ web_address = BeforeValidator(_web_address)
 web_addresses = BeforeValidator(lambda value: tuple(_web_address(item) for item in value if item))
 
 
-def _issuer(value: Any) -> Any:
-    if value and isinstance(value, str) and not _WEB_ADDRESS.fullmatch(value):
-        raise ValueError(f'"{value}" must be the provider\'s URL, such as https://login.example.com/realms/main')
-    return value
-
-
-issuer = BeforeValidator(_issuer)
+issuer = _matching(_WEB_ADDRESS_PATTERN, "the provider's URL, such as https://login.example.com/realms/main")
 """Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
-
-
-def _header_name(value: Any) -> Any:
-    if value and isinstance(value, str) and not _HEADER.fullmatch(value):
-        raise ValueError(f'"{value}" must be the name of a header, such as Remote-User')
-    return value
-
-
-header_name = BeforeValidator(_header_name)
-
-
-def _helo(value: Any) -> Any:
-    if value and isinstance(value, str) and not re.fullmatch(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]", value):
-        raise ValueError(f'"{value}" must be the name of a host, such as cron1.example.com')
-    return value
-
-
-helo = BeforeValidator(_helo)
+header_name = _matching(_HEADER_NAME_PATTERN, "the name of a header, such as Remote-User")
+helo = _matching(_HELO_PATTERN, "the name of a host, such as cron1.example.com")
 
 
 def _network(text: str) -> IPv4Network | IPv6Network:
@@ -393,21 +372,17 @@ def parse_key(value: str) -> bytes:
     try:
         key = base64.b64decode(value, validate=True)
     except (binascii.Error, ValueError):
-        raise ValueError(f"the key is not base64: {_KEY_FORM}") from None
-    if key and len(key) not in _KEY_SIZES:
-        raise ValueError(f"the key has {len(key)} bytes: {_KEY_FORM}")
+        raise ValueError(f"the key is not base64: {_KEY_FORMAT_HINT}") from None
+    if key and len(key) not in _KEY_SIZES_BYTES:
+        raise ValueError(f"the key has {len(key)} bytes: {_KEY_FORMAT_HINT}")
     return key
 
 
-def _gossip_key(value: Any) -> Any:
-    return parse_key(value) or None if isinstance(value, str) else value
-
-
-gossip_key = BeforeValidator(_gossip_key)
+gossip_key = _from_text(lambda text: parse_key(text) or None)
 
 
 def allowed(check: Callable[[str], object]) -> BeforeValidator:
-    """Parse what a node allows; `none` stands for nothing. `check` raises ValueError for an invalid entry."""
+    """Parse a list such as `allow-su`, where `none` allows nothing. `check` raises ValueError for an invalid entry."""
 
     def parse(value: Any) -> Any:
         if value is None:
@@ -429,12 +404,12 @@ def allowed(check: Callable[[str], object]) -> BeforeValidator:
 def check_executor(text: str) -> None:
     """Raise ValueError for a misspelt executor. Any other name may belong to a package, also to one that is installed
     later."""
-    if text not in BUILT_IN and text not in offered(EXECUTORS) and (meant := suggestion(text, BUILT_IN)):
-        raise ValueError(f'there is no executor "{text}"{meant}')
+    if text not in BUILT_IN and text not in offered(EXECUTORS) and (hint := suggestion(text, BUILT_IN)):
+        raise ValueError(f'there is no executor "{text}"{hint}')
 
 
 def check_user(text: str) -> None:
-    """Raise ValueError if a pattern can't fit a user."""
+    """Raise ValueError if an entry of `allow-su` has the form USER:GROUP."""
     if ":" in text:
         raise ValueError(f'"{text}" names a group: write only the user, who may have their own groups')
 

@@ -1,15 +1,19 @@
-"""What the state machines of gossip get and return."""
+"""Defines the inputs and outputs of gossip's state machines, which do no I/O themselves.
+
+They read the time and set timers through a context, and emit effects, which `driver.py` carries out."""
 
 from __future__ import annotations
 
 import heapq
 import random
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import TypeAlias
 
 import msgspec
 
 from dkronpy.cluster.gossip.codec.messages import Address, Ping
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- The errors of gossip.
 
@@ -19,7 +23,7 @@ class GossipError(Exception):
 
 
 class NameTakenError(GossipError):
-    """Another node has the same name, and most members know that one."""
+    """Another node has the same name, and most members have voted for that node."""
 
 
 class UnreachableError(GossipError):
@@ -46,11 +50,11 @@ class StreamPing(msgspec.Struct, frozen=True):
 
     to: Address
     ping: Ping
-    deadline: int
+    deadline: TimeNs
 
 
 class StartPushPull(msgspec.Struct, frozen=True):
-    """Push/pull: exchange the full state with that node over TCP, and `merge` what it sends."""
+    """Exchange the full membership state with the node over TCP, which memberlist calls a push/pull."""
 
     to: Address
 
@@ -119,37 +123,32 @@ Effect: TypeAlias = (
 # ---- The time, randomness and effects of the pure state machines.
 
 
+@dataclass(order=True, slots=True)
 class Timer:
     """An action at a given time, which can be cancelled."""
 
-    __slots__ = ("_order", "action", "when")
-
-    def __init__(self, when: int, order: int, action: Callable[[], None]) -> None:
-        self.when = when
-        self._order = order
-        self.action: Callable[[], None] | None = action
-
-    def __lt__(self, other: Timer) -> bool:
-        return (self.when, self._order) < (other.when, other._order)
+    when: TimeNs
+    sequence: int
+    """Timers with the same time run in the order of their creation."""
+    action: Callable[[], None] | None = field(compare=False)
 
     def cancel(self) -> None:
         self.action = None
 
 
 class Context:
-    """Holds the current time (ns on any clock that never goes back), the timers, a random generator and the effects."""
+    """Holds the current monotonic time, the timers, a random generator and the pending effects."""
 
     def __init__(self, rng: random.Random) -> None:
         self.rng = rng
         self.now = 0
         self._timers: list[Timer] = []
-        self._made = 0
+        self._timer_count = 0
         self._effects: list[Effect] = []
 
-    def after(self, delay: int, action: Callable[[], None]) -> Timer:
-        """Call `action` after `delay` ns."""
-        self._made += 1
-        timer = Timer(self.now + delay, self._made, action)
+    def after(self, delay: DurationNs, action: Callable[[], None]) -> Timer:
+        self._timer_count += 1
+        timer = Timer(self.now + delay, self._timer_count, action)
         heapq.heappush(self._timers, timer)
         return timer
 
@@ -157,12 +156,12 @@ class Context:
         """Ask the driver to carry out an effect."""
         self._effects.append(effect)
 
-    def set_time(self, now: int) -> None:
+    def set_time(self, now: TimeNs) -> None:
         """Set the time to `now` without running timers, which is left to `advance`. This lets a node that was suspended
         handle the waiting datagrams first. Otherwise it would suspect nodes whose answers have already arrived."""
         self.now = max(self.now, now)
 
-    def advance(self, now: int) -> None:
+    def advance(self, now: TimeNs) -> None:
         """Set the time to `now`, and run the timers that are due, in order."""
         self.set_time(now)
         while self._timers and self._timers[0].when <= self.now:
@@ -170,7 +169,7 @@ class Context:
             if action is not None:
                 action()
 
-    def deadline(self) -> int | None:
+    def deadline(self) -> TimeNs | None:
         """Return when the next timer is due."""
         while self._timers and self._timers[0].action is None:
             heapq.heappop(self._timers)

@@ -1,4 +1,4 @@
-"""Connects a node's state machine to the clock and to the network: a UDP and a TCP socket on the same port."""
+"""Connects gossip's state machine to the clock and the network. It uses a UDP and a TCP socket on the same port."""
 
 from __future__ import annotations
 
@@ -32,64 +32,63 @@ from dkronpy.cluster.gossip.context import (
     UnreachableError,
 )
 from dkronpy.cluster.gossip.serf.serf import Serf
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.util.net.sockets import ALL_IPV4, EVERYWHERE, bound, family
 
 log = logging.getLogger(__name__)
 
-_MAX_WAITING: Final = 1024
+_MAX_QUEUED_DATAGRAMS: Final = 1024
 """The most datagrams that may wait. More are dropped, as a network would."""
-_LATE: Final = SECOND // 20
-"""A timer that is later than this (ns) means that the process was suspended."""
-_AT_ONCE: Final = 64
-"""Datagrams handled before other tasks get a turn."""
+_SUSPENSION_THRESHOLD_NS: Final = SECOND // 20
+"""A timer that is later than this means that the process was suspended."""
+_DATAGRAMS_PER_YIELD: Final = 64
 _MAX_STREAMS: Final = 1024
 """The most incoming streams at once, for example of nodes that all join after a power failure. More are closed."""
-_STREAMS_READ: Final = 128
+_MAX_CONCURRENT_READS: Final = 128
 """The most incoming streams that are read at once, because each takes memory. Others wait."""
-_CHUNK: Final = 1 << 16
-_LARGE: Final = 1 << 14
+_READ_CHUNK_BYTES: Final = 1 << 16
+_LARGE_STREAM_BYTES: Final = 1 << 14
 """Streams with more bytes are decoded in a thread: 100 kB take about 10 ms, or 100 ms if compressed."""
-_LARGE_STATE: Final = 50
+_LARGE_STATE_NODES: Final = 50
 """States with more nodes are encoded in a thread."""
-_RECEIVE_BUFFER: Final = 2 << 20
+_RECEIVE_BUFFER_BYTES: Final = 2 << 20
 
 
 class Driver:
-    """Call `open`, then `run`, then the other methods, all in one event loop.
+    """Feeds the state machine and carries out its effects, such as sending packets. Other effects go to `on_effect`.
 
-    `on_effect` receives the effects that the driver doesn't carry out itself. `clock` is monotonic, in ns."""
+    Call `open`, then `run`, then the other methods, all in one event loop. `clock` must be monotonic."""
 
     def __init__(
-        self, serf: Serf, *, keyring: Keyring | None, clock: Callable[[], int], on_effect: Callable[[Effect], None]
+        self, serf: Serf, *, keyring: Keyring | None, clock: Callable[[], TimeNs], on_effect: Callable[[Effect], None]
     ) -> None:
         self._serf = serf
         self._keyring = keyring
         self._clock = clock
         self._on_effect = on_effect
-        self._waiting: deque[tuple[bytes, Address, int]] = deque()
+        self._waiting: deque[tuple[bytes, Address, TimeNs]] = deque()
         self._wake = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
-        self._timer_at: int | None = None
+        self._timer_at: TimeNs | None = None
         self._tasks: asyncio.TaskGroup | None = None
         self._streams = 0
-        self._reading = asyncio.Semaphore(_STREAMS_READ)
-        self._datagrams = _Datagrams(self._arrived)
+        self._reading = asyncio.Semaphore(_MAX_CONCURRENT_READS)
+        self._datagrams = _Datagrams(self._on_datagram)
         self._socket: socket.socket | None = None
-        self._other_socket: socket.socket | None = None
+        self._other_family_socket: socket.socket | None = None
         self._transport: asyncio.DatagramTransport | None = None
         self._server: asyncio.Server | None = None
         self._dropped = 0
         self._refused = 0
 
-    # ---- life
+    # ---- starting and stopping
 
     async def open(self, sockets: Sockets) -> None:
         """Start to listen and join the gossip. `run` answers what arrives."""
         loop = asyncio.get_running_loop()
         self._socket = sockets.datagram
         self._transport, _ = await loop.create_datagram_endpoint(lambda: self._datagrams, sock=self._socket)
-        self._server = await asyncio.start_server(self._accepted, sock=sockets.stream, backlog=_MAX_STREAMS)
+        self._server = await asyncio.start_server(self._on_connection, sock=sockets.stream, backlog=_MAX_STREAMS)
         self.do(self._serf.start)
 
     async def run(self) -> None:
@@ -100,7 +99,7 @@ class Driver:
                 while True:
                     await self._wake.wait()
                     self._wake.clear()
-                    await self._turn()
+                    await self._process_pending()
             finally:
                 self._tasks = None
                 self.close()
@@ -111,8 +110,8 @@ class Driver:
             self._timer.cancel()
         if self._transport is not None:
             self._transport.close()
-        if self._other_socket is not None:
-            self._other_socket.close()
+        if self._other_family_socket is not None:
+            self._other_family_socket.close()
         if self._server is not None:
             self._server.close()
 
@@ -121,12 +120,12 @@ class Driver:
         later, once the waiting datagrams are read."""
         self._serf.set_time(self._clock())
         action()
-        self._settle()
+        self._run_effects()
 
     # ---- datagrams and time
 
-    def _arrived(self, data: bytes, sender: Address) -> None:
-        if len(self._waiting) >= _MAX_WAITING:
+    def _on_datagram(self, data: bytes, sender: Address) -> None:
+        if len(self._waiting) >= _MAX_QUEUED_DATAGRAMS:
             self._dropped += 1
             if _should_log(self._dropped):
                 log.warning("dropped %d datagrams: they arrive faster than this node can read them", self._dropped)
@@ -134,14 +133,14 @@ class Driver:
         self._waiting.append((data, sender, self._clock()))
         self._wake.set()
 
-    async def _turn(self) -> None:
+    async def _process_pending(self) -> None:
         await self._read_waiting()
         deadline = self._serf.deadline()
-        if deadline is not None and self._clock() - deadline > _LATE:
-            self._catch_up()
+        if deadline is not None and self._clock() - deadline > _SUSPENSION_THRESHOLD_NS:
+            self._drain_socket()
             await self._read_waiting()
         self._serf.advance(self._clock())
-        self._settle()
+        self._run_effects()
 
     async def _read_waiting(self) -> None:
         """Handle and answer the datagrams that have arrived by now."""
@@ -149,17 +148,17 @@ class Driver:
             data, sender, at = self._waiting.popleft()
             self._serf.set_time(at)
             self._receive(data, sender)
-            if number % _AT_ONCE == 0:
-                self._settle()
+            if number % _DATAGRAMS_PER_YIELD == 0:
+                self._run_effects()
                 await asyncio.sleep(0)
-        self._settle()
+        self._run_effects()
 
-    def _catch_up(self) -> None:
+    def _drain_socket(self) -> None:
         """Take the datagrams that arrived while this process was suspended from the socket, before the event loop does.
         Otherwise this node would suspect others that have answered."""
         assert self._socket is not None
         with suppress(OSError):  # BlockingIOError: there are no more
-            while len(self._waiting) < _MAX_WAITING:
+            while len(self._waiting) < _MAX_QUEUED_DATAGRAMS:
                 self._datagrams.datagram_received(*self._socket.recvfrom(MAX_PACKET + 1))
 
     def _receive(self, data: bytes, sender: Address) -> None:
@@ -169,7 +168,7 @@ class Driver:
         except CodecError as error:
             log.debug("rejected a datagram from %s: %s", sender, error)
 
-    def _settle(self) -> None:
+    def _run_effects(self) -> None:
         """Carry out the effects, and set the timer for the state machine's next deadline."""
         for effect in self._serf.take():
             match effect:
@@ -188,9 +187,9 @@ class Driver:
             self._timer_at, self._timer = deadline, None
             if deadline is not None:
                 delay = max(0, deadline - self._clock()) / SECOND
-                self._timer = asyncio.get_running_loop().call_later(delay, self._due)
+                self._timer = asyncio.get_running_loop().call_later(delay, self._on_timer)
 
-    def _due(self) -> None:
+    def _on_timer(self) -> None:
         self._timer_at = self._timer = None
         self._wake.set()
 
@@ -202,8 +201,8 @@ class Driver:
             if family(effect.to.host) == self._socket.family:
                 self._transport.sendto(data, effect.to)
             else:
-                self._other_socket = self._other_socket or _for_other_family(self._socket)
-                self._other_socket.sendto(data, socket.MSG_DONTWAIT, effect.to)
+                self._other_family_socket = self._other_family_socket or _for_other_family(self._socket)
+                self._other_family_socket.sendto(data, socket.MSG_DONTWAIT, effect.to)
         except (OSError, ValueError) as error:  # the address is invalid, or this machine has no route to it
             log.debug("can't send to %s: %s", effect.to, error)
 
@@ -213,17 +212,17 @@ class Driver:
         else:
             self._tasks.create_task(work)
 
-    # ---- streams to others
+    # ---- outgoing TCP streams
 
     async def push_pull(self, to: Address, *, join: bool = False) -> None:
         """Push/pull: exchange the full state with the node at that address. Raises UnreachableError."""
-        answer = await self._ask(to, self._serf.state(join=join), self._serf.profile.stream_timeout)
-        if isinstance(answer, Refusal):
-            raise RejectedError(f"{to} rejected this node: {answer.error}")
-        if not isinstance(answer, PushPull):
+        response = await self._request(to, self._serf.state(join=join), self._serf.profile.stream_timeout)
+        if isinstance(response, Refusal):
+            raise RejectedError(f"{to} rejected this node: {response.error}")
+        if not isinstance(response, PushPull):
             raise UnreachableError(f"{to} didn't answer with its state")
         try:
-            self.do(lambda: self._serf.merge(answer))
+            self.do(lambda: self._serf.merge(response))
         except CodecError as error:
             raise UnreachableError(f"{to} sent an invalid state: {error}") from error
 
@@ -235,14 +234,14 @@ class Driver:
 
     async def _stream_ping(self, effect: StreamPing) -> None:
         try:
-            answer = await self._ask(effect.to, effect.ping, effect.deadline - self._clock())
+            response = await self._request(effect.to, effect.ping, effect.deadline - self._clock())
         except UnreachableError as error:
             log.debug("%s", error)
             return
-        if isinstance(answer, Ack):
-            self.do(lambda: self._serf.on_stream_ack(answer.seq_no))
+        if isinstance(response, Ack):
+            self.do(lambda: self._serf.on_stream_ack(response.seq_no))
 
-    async def _ask(self, to: Address, message: StreamMessage, timeout: int) -> StreamMessage:
+    async def _request(self, to: Address, message: StreamMessage, timeout: DurationNs) -> StreamMessage:
         try:
             async with asyncio.timeout(max(0, timeout) / SECOND):
                 reader, writer = await asyncio.open_connection(to.host, to.port)
@@ -258,9 +257,9 @@ class Driver:
         except CodecError as error:
             raise RejectedError(f"{to} sent an invalid answer: {error}") from error
 
-    # ---- streams of others
+    # ---- incoming TCP streams
 
-    def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if self._tasks is None:  # still starting: closing at once is better than making the peer wait
             writer.close()
             return
@@ -283,15 +282,14 @@ class Driver:
         try:
             async with self._reading, asyncio.timeout(self._serf.profile.stream_timeout / SECOND):
                 try:
-                    await self._answer(await self._read(reader), writer)
+                    await self._respond(await self._read(reader), writer)
                 except CodecError as error:
                     log.warning("rejected a stream from %s: %s", peer, error)
                     await self._write(writer, Refusal(str(error)))
         except OSError as error:
             log.debug("a stream from %s ended early: %r", peer, error)
 
-    async def _answer(self, message: StreamMessage, writer: asyncio.StreamWriter) -> None:
-        """Raises CodecError."""
+    async def _respond(self, message: StreamMessage, writer: asyncio.StreamWriter) -> None:
         match message:
             case PushPull():
                 await self._write(writer, self._serf.state())
@@ -305,12 +303,12 @@ class Driver:
                 raise CodecError(f"unexpected {type(message).__name__}")
 
     async def _read(self, reader: asyncio.StreamReader) -> StreamMessage:
-        """Raises CodecError and OSError."""
+        """Read one message from the stream. Raises CodecError and OSError."""
         stream = StreamReader(self._keyring)
         size = 0
-        while data := await reader.read(_CHUNK):
+        while data := await reader.read(_READ_CHUNK_BYTES):
             size += len(data)
-            message = stream.feed(data) if size < _LARGE else await asyncio.to_thread(stream.feed, data)
+            message = stream.feed(data) if size < _LARGE_STREAM_BYTES else await asyncio.to_thread(stream.feed, data)
             if message is not None:
                 return message
         raise ConnectionError("it disconnected within a message" if size else "it disconnected without an answer")
@@ -319,23 +317,23 @@ class Driver:
         def make() -> bytes:
             return make_stream(message, compress=self._serf.profile.compress, keyring=self._keyring)
 
-        large = isinstance(message, PushPull) and len(message.nodes) > _LARGE_STATE
+        large = isinstance(message, PushPull) and len(message.nodes) > _LARGE_STATE_NODES
         writer.write(await asyncio.to_thread(make) if large else make())
         await writer.drain()
 
 
 def _should_log(count: int) -> bool:
-    """True for the first, second, fourth, eighth time and so on, so that strangers can't fill the log."""
+    """Return whether the count is a power of two. Logging only then keeps outsiders from filling the log."""
     return count.bit_count() == 1
 
 
 class _Datagrams(asyncio.DatagramProtocol):
-    def __init__(self, arrived: Callable[[bytes, Address], None]) -> None:
-        self._arrived = arrived
+    def __init__(self, on_datagram: Callable[[bytes, Address], None]) -> None:
+        self._on_datagram = on_datagram
 
     def datagram_received(self, data: bytes, addr: tuple[str | Any, int]) -> None:
         if len(data) <= MAX_PACKET:
-            self._arrived(data, Address(addr[0], addr[1]))
+            self._on_datagram(data, Address(addr[0], addr[1]))
 
     def error_received(self, exc: Exception) -> None:
         log.debug("a datagram wasn't delivered: %s", exc)
@@ -364,7 +362,7 @@ def bind(address: Address) -> Sockets:
     except OSError:
         stream.close()
         raise
-    sockets.datagram.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+    sockets.datagram.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
     for each in sockets:
         each.setblocking(False)
     return sockets

@@ -1,4 +1,4 @@
-"""The files of gossip: the other members, so that a node finds them after a restart, and the keyring."""
+"""Saves gossip's state across restarts: the other members, so that a node can rejoin them, and the encryption keys."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from dkronpy.cluster.gossip.serf.serf import Clocks
 
 log = logging.getLogger(__name__)
 
-_MEMBERS: Final = "members.json"
-_KEYRING: Final = "keyring.json"
+_MEMBERS_FILE_NAME: Final = "members.json"
+_KEYRING_FILE_NAME: Final = "keyring.json"
 
 
 class Remembered(msgspec.Struct, frozen=True):
@@ -29,9 +29,9 @@ class Remembered(msgspec.Struct, frozen=True):
     clocks: Clocks = Clocks()
 
 
-class _Keys(msgspec.Struct, frozen=True):
+class _SavedKeyring(msgspec.Struct, frozen=True):
     keys: list[str]
-    """In base64, the primary key first."""
+    """The keys in base64, the primary key first."""
     configured: str
     """The SHA-256 of the key that was configured when the file was written."""
     removed: list[str] = msgspec.field(default_factory=list[str])
@@ -39,7 +39,7 @@ class _Keys(msgspec.Struct, frozen=True):
 
 
 class GossipFiles:
-    """The files in one directory."""
+    """Reads and writes gossip's files in one directory. Writing raises OSError."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -47,26 +47,26 @@ class GossipFiles:
     def load(self) -> Remembered:
         """Load the members. Returns an empty record if the file doesn't exist or can't be read."""
         try:
-            return msgspec.json.decode((self._directory / _MEMBERS).read_bytes(), type=Remembered)
+            return msgspec.json.decode((self._directory / _MEMBERS_FILE_NAME).read_bytes(), type=Remembered)
         except FileNotFoundError:
             return Remembered()
         except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
             log.warning("can't read the members from before the restart: %s", error)
             return Remembered()
 
-    def save(self, remembered: Remembered) -> None:
-        """Raises OSError."""
-        self._write(_MEMBERS, msgspec.json.encode(remembered), durable=False)  # it is only a hint
+    def save(self, members: Remembered) -> None:
+        self._write(
+            _MEMBERS_FILE_NAME, msgspec.json.encode(members), durable=False
+        )  # Losing this only delays the rejoin.
 
     def forget(self) -> None:
-        """Delete the saved members. Raises OSError."""
-        (self._directory / _MEMBERS).unlink(missing_ok=True)
+        (self._directory / _MEMBERS_FILE_NAME).unlink(missing_ok=True)
 
     def keyring(self, configured: bytes) -> Keyring:
         """Load the keyring. If the configured key has changed since, it becomes the primary key, and the others still
         decrypt. Raises GossipError."""
         try:
-            found = msgspec.json.decode((self._directory / _KEYRING).read_bytes(), type=_Keys)
+            found = msgspec.json.decode((self._directory / _KEYRING_FILE_NAME).read_bytes(), type=_SavedKeyring)
             keys = [base64.b64decode(key, validate=True) for key in found.keys]
             if found.configured != _fingerprint(configured):
                 keys.insert(0, configured)
@@ -74,34 +74,33 @@ class GossipFiles:
                 log.warning(
                     "the configured key was removed from the keyring: configure the key that is in use; if the other "
                     "nodes use the configured one again, delete %s and restart this node",
-                    self._directory / _KEYRING,
+                    self._directory / _KEYRING_FILE_NAME,
                 )
             return Keyring(dict.fromkeys(keys), found.removed)
         except FileNotFoundError:
             return Keyring([configured])
         except (OSError, ValueError, msgspec.DecodeError) as error:
             raise GossipError(
-                f"can't read the keyring {self._directory / _KEYRING} ({error}): fix it, or delete it to start with "
-                "the configured key"
+                f"can't read the keyring {self._directory / _KEYRING_FILE_NAME} ({error}): fix it, or delete it "
+                "to start with the configured key"
             ) from error
 
     def save_keyring(self, keyring: Keyring, configured: bytes) -> None:
-        """Raises OSError."""
         keys = [base64.b64encode(key).decode() for key in keyring.keys]
-        saved = _Keys(keys, _fingerprint(configured), keyring.removed)
-        self._write(_KEYRING, msgspec.json.encode(saved), durable=True)
+        saved = _SavedKeyring(keys, _fingerprint(configured), keyring.removed)
+        self._write(_KEYRING_FILE_NAME, msgspec.json.encode(saved), durable=True)
 
     def _write(self, name: str, data: bytes, *, durable: bool) -> None:
         """Replace a file atomically. Only this user can read it."""
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         path = self._directory / name
-        fresh = path.with_suffix(".new")
-        with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        temporary_file = path.with_suffix(".new")
+        with open(os.open(temporary_file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
             file.write(data)
             if durable:
                 file.flush()
                 os.fsync(file.fileno())
-        fresh.replace(path)
+        temporary_file.replace(path)
 
 
 def _fingerprint(key: bytes) -> str:

@@ -1,4 +1,4 @@
-"""The agent's interface to gossip: members with tags, joining, leaving, events, queries and keys."""
+"""Provides the agent's interface to gossip, the peer-to-peer membership protocol: members, joining, events and keys."""
 
 from __future__ import annotations
 
@@ -33,20 +33,21 @@ from dkronpy.cluster.gossip.context import (
 )
 from dkronpy.cluster.gossip.driver import Driver, bind, resolve
 from dkronpy.cluster.gossip.files import GossipFiles, Remembered
-from dkronpy.cluster.gossip.profile import LAN, Profile, pauses
+from dkronpy.cluster.gossip.profile import LAN, Profile
 from dkronpy.cluster.gossip.serf.internal_queries import InternalName
 from dkronpy.cluster.gossip.serf.members import TagsError
 from dkronpy.cluster.gossip.serf.serf import Serf
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
+from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.sockets import family
 from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
 
-_SAVE_INTERVAL: Final = 1.0
-"""Seconds between two writes of the members file."""
-_ATTEMPTS: Final = 3
+_FIRST_REJOIN_DELAY_SECONDS: Final = 0.5
+_SAVE_INTERVAL_SECONDS: Final = 1.0
+_MAX_REMOVED_KEY_QUERIES: Final = 3
 """How often a server is asked for the removed keys. Datagrams get lost, and servers of 0.3.0 never answer."""
 
 
@@ -91,14 +92,14 @@ class KeyReport:
 
 
 @dataclass(slots=True)
-class _Open:
+class _PendingQuery:
     result: QueryResult
     enough: Callable[[QueryResult], bool]
     done: asyncio.Future[QueryResult]
 
 
 class Gossip:
-    """Call `start`, then keep `run` running, all in one event loop.
+    """One node's gossip. Call `start`, and then run `run` as a task in the same event loop.
 
     `on_change` is called after `members` has changed, once for several changes at a time. `on_event` receives the name
     and the payload of user events. An exception in either ends `run`."""
@@ -109,7 +110,7 @@ class Gossip:
         *,
         on_change: Callable[[], None],
         on_event: Callable[[str, bytes], None] = lambda name, payload: None,
-        clock: Callable[[], int] = time.monotonic_ns,
+        clock: Callable[[], TimeNs] = time.monotonic_ns,
         rng: random.Random | None = None,
     ) -> None:
         self._settings = settings
@@ -118,18 +119,17 @@ class Gossip:
         self._clock = clock
         self._rng = rng or random.Random()
         self._files = GossipFiles(settings.directory)
-        self._queries: dict[int, _Open] = {}
+        self._queries: dict[int, _PendingQuery] = {}
         self._changed = asyncio.Event()
         self._unsaved = asyncio.Event()
         self._keys_changed = asyncio.Event()
-        self._met = asyncio.Event()
-        """Set when other servers may have come into view."""
+        self._servers_changed = asyncio.Event()
         self._left = asyncio.Event()
         self._leaving = False
-        self._lost: asyncio.Future[None] | None = None
-        self._remembering = True
+        self._name_lost: asyncio.Future[None] | None = None
+        self._saves_members = True
         self._saving = asyncio.Lock()
-        """Held while the members' file is written or deleted."""
+        """This lock keeps a write in progress from recreating the members' file after `leave` has deleted it."""
         self.rejection: str | None = None
         """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
@@ -138,19 +138,20 @@ class Gossip:
         self.with_other_key: set[Address] = set()
         """The nodes that answered the last attempt to join them with a key that this node does not have."""
 
-    # ---- life
+    # ---- starting and stopping
 
     async def start(self) -> None:
         """Start to listen. Raises GossipError, with a message that says how to fix it."""
         settings = self._settings
-        self._remembered = await asyncio.to_thread(self._files.load)
+        self._saved = await asyncio.to_thread(self._files.load)
         self._keyring: Keyring | None = None
         if settings.key is not None:
             self._keyring = await asyncio.to_thread(self._files.keyring, settings.key)
         try:
             address = (await resolve(*settings.bind))[0]
-            named = await resolve(*settings.advertise)
-            advertise = min(named, key=lambda each: family(each.host) != family(address.host))
+            advertise_addresses = await resolve(*settings.advertise)
+            # Prefer an address of the same IP version as the listening socket.
+            advertise = min(advertise_addresses, key=lambda each: family(each.host) != family(address.host))
             sockets = bind(address)
         except (UnreachableError, OSError) as error:
             raise GossipError(f"gossip can't listen on {settings.bind}: {error}") from error
@@ -162,7 +163,7 @@ class Gossip:
                 address=Address(advertise.host, advertise.port or sockets.port),
                 tags=settings.tags,
                 keyring=self._keyring,
-                clocks=self._remembered.clocks,
+                clocks=self._saved.clocks,
             )
         except TagsError as error:
             sockets.close()
@@ -173,16 +174,16 @@ class Gossip:
     async def run(self) -> None:
         """Take part in the cluster until cancelled. Raises NameTakenError, in an exception group, if another node has
         the same name."""
-        self._lost = asyncio.get_running_loop().create_future()
+        self._name_lost = asyncio.get_running_loop().create_future()
         async with asyncio.TaskGroup() as tasks:
             needed(tasks, self._driver.run(), "gossip")
-            needed(tasks, self._report(), "report changed members")
+            needed(tasks, self._notify_changes(), "report changed members")
             needed(tasks, self._save_members(), "save the members")
             needed(tasks, self._save_keys(), "save the keyring")
             if self._keyring is not None:
                 needed(tasks, self._catch_up_on_removals(self._keyring), "catch up on removed keys")
             tasks.create_task(self._rejoin(), name="rejoin")
-            await self._lost
+            await self._name_lost
 
     def close(self) -> None:
         """Close the sockets without telling the other members."""
@@ -196,7 +197,7 @@ class Gossip:
     async def leave(self, *, forget: bool = False) -> None:
         """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
         With `forget`, this node doesn't rejoin them after a restart."""
-        self._remembering = not forget
+        self._saves_members = not forget
         if forget:
             async with self._saving:
                 await asyncio.to_thread(self._files.forget)
@@ -257,7 +258,7 @@ class Gossip:
     def missing(self) -> list[Address]:
         """Return the addresses of the members from before the restart that don't count as alive, in random order."""
         alive = {member.name for member in self.members() if member.alive}
-        addresses = [at for name, at in self._remembered.members.items() if name not in alive and at != self.address]
+        addresses = [at for name, at in self._saved.members.items() if name not in alive and at != self.address]
         return self._rng.sample(addresses, len(addresses))
 
     async def reach(self, address: Address) -> None:
@@ -279,7 +280,7 @@ class Gossip:
         return True
 
     async def _exchange_members(self, address: Address) -> None:
-        """Raises UnreachableError."""
+        """Join through one node, and keep `key_mismatches` up to date. Raises UnreachableError."""
         try:
             await self._driver.push_pull(address, join=True)
         except UnreachableError as error:
@@ -306,21 +307,21 @@ class Gossip:
         tags: Mapping[str, str] | None = None,
         ack: bool = False,
         relays: int = 0,
-        timeout: int = 0,
+        timeout: DurationNs = 0,
         enough: Callable[[QueryResult], bool] = lambda result: False,
     ) -> QueryResult:
         """Query all members, or those with these names or with tags that match these regular expressions. Wait for
-        `timeout` ns or until `enough` returns true. Raises ValueError if the query is too large."""
-        opened = _Open(QueryResult(), enough, asyncio.get_running_loop().create_future())
+        `timeout` or until `is_complete` returns true. Raises ValueError if the query is too large."""
+        pending = _PendingQuery(QueryResult(), enough, asyncio.get_running_loop().create_future())
 
         def ask() -> None:
-            number = self._serf.queries.ask(
+            query_id = self._serf.queries.ask(
                 name, payload, nodes=nodes, tags=tags, ack=ack, relays=relays, timeout=timeout
             )
-            self._queries[number] = opened
+            self._queries[query_id] = pending
 
         self._driver.do(ask)
-        return await opened.done
+        return await pending.done
 
     def keys(self) -> tuple[bytes, ...]:
         """Return this node's keys, the primary key first. Empty if gossip isn't encrypted."""
@@ -328,21 +329,21 @@ class Gossip:
 
     async def list_keys(self) -> KeyReport:
         """List the keys of all members."""
-        return await self._ask_about_keys(InternalName.LIST_KEYS, b"")
+        return await self._run_key_operation(InternalName.LIST_KEYS, b"")
 
     async def install_key(self, key: bytes) -> KeyReport:
         """Install a key on all members, so that they can decrypt with it."""
-        return await self._ask_about_keys(InternalName.INSTALL_KEY, key)
+        return await self._run_key_operation(InternalName.INSTALL_KEY, key)
 
     async def use_key(self, key: bytes) -> KeyReport:
         """Make an installed key the primary key of all members, which they encrypt with."""
-        return await self._ask_about_keys(InternalName.USE_KEY, key)
+        return await self._run_key_operation(InternalName.USE_KEY, key)
 
     async def remove_key(self, key: bytes) -> KeyReport:
         """Remove a key from all members. It must not be the primary key."""
-        return await self._ask_about_keys(InternalName.REMOVE_KEY, key)
+        return await self._run_key_operation(InternalName.REMOVE_KEY, key)
 
-    async def _ask_about_keys(self, operation: InternalName, key: bytes) -> KeyReport:
+    async def _run_key_operation(self, operation: InternalName, key: bytes) -> KeyReport:
         report = KeyReport(sum(member.status is MemberStatus.ALIVE for member in self.members()))
         result = await self.query(
             operation,
@@ -358,8 +359,8 @@ class Gossip:
                 continue
             if not answer.result:
                 report.errors[member] = answer.message
-            for held in answer.keys:
-                report.keys[held] = report.keys.get(held, 0) + 1
+            for encoded_key in answer.keys:
+                report.keys[encoded_key] = report.keys.get(encoded_key, 0) + 1
             if answer.primary_key:
                 report.primary[answer.primary_key] = report.primary.get(answer.primary_key, 0) + 1
         expected = {member.name for member in self.members() if member.alive or member.status is MemberStatus.FAILED}
@@ -368,12 +369,12 @@ class Gossip:
 
     # ---- background tasks
 
-    async def _report(self) -> None:
+    async def _notify_changes(self) -> None:
         while True:
             await self._changed.wait()
             self._changed.clear()
             self._unsaved.set()
-            self._met.set()
+            self._servers_changed.set()
             self._on_change()
 
     async def _save_members(self) -> None:
@@ -387,15 +388,11 @@ class Gossip:
                 for member in self.members()
                 if member.name != self._settings.name and member.status is not MemberStatus.LEFT
             }
-            remembered = Remembered(members, self._serf.clocks())
+            current = Remembered(members, self._serf.clocks())
             async with self._saving:
-                if (
-                    self._remembering
-                    and remembered != saved
-                    and await self._write(partial(self._files.save, remembered))
-                ):
-                    saved = remembered
-            await asyncio.sleep(_SAVE_INTERVAL)
+                if self._saves_members and current != saved and await self._write(partial(self._files.save, current)):
+                    saved = current
+            await asyncio.sleep(_SAVE_INTERVAL_SECONDS)
 
     async def _save_keys(self) -> None:
         while True:
@@ -405,15 +402,15 @@ class Gossip:
                 await self._write(partial(self._files.save_keyring, self._keyring, self._settings.key))
 
     async def _catch_up_on_removals(self, keyring: Keyring) -> None:
-        """Ask each server that comes into view which keys were removed. A node that was away meanwhile would otherwise
-        let in whoever has such a key."""
+        """Ask each newly seen server which keys were removed. A node that missed a removal would otherwise keep
+        accepting anybody who has the removed key."""
         known = set[str]()
         while True:
-            await self._met.wait()
-            self._met.clear()
+            await self._servers_changed.wait()
+            self._servers_changed.clear()
             servers = {m.name for m in self.members() if m.alive and m.is_server and m.name != self._settings.name}
             unasked, known = servers - known, servers
-            for _ in range(_ATTEMPTS):
+            for _ in range(_MAX_REMOVED_KEY_QUERIES):
                 if unasked and len(keyring.keys) > 1:
                     unasked -= await self._drop_removed_keys(keyring, unasked)
 
@@ -431,7 +428,7 @@ class Gossip:
         return set(result.answers)
 
     async def _write(self, save: Callable[[], None]) -> bool:
-        """Return whether it was saved."""
+        """Run `save` in a thread, and return whether it has succeeded."""
         try:
             await asyncio.to_thread(save)
         except OSError as error:
@@ -440,20 +437,19 @@ class Gossip:
         return True
 
     async def _rejoin(self) -> None:
-        """Try to join the members from before the restart, until one answers or another node has found this one.
+        """Try to join the members from before the restart, until one answers or another node has found this node.
 
-        The first attempt is made in any case. Gossip may have told this node of others by then, but only the answer to
-        a join tells it that they take it for dead."""
-        others = (at for name, at in self._remembered.members.items() if name != self._settings.name)
-        remembered = [at for at in others if at != self.address]  # this node may have got another one's address
-        for pause in pauses(self._settings.profile.reconnect_interval / SECOND):
-            if not remembered or self._leaving:
-                return
-            self._rng.shuffle(remembered)
-            for address in remembered:
+        The first attempt is made even if this node already knows peers, because only the response to a join reveals
+        that they consider it dead."""
+        others = (at for name, at in self._saved.members.items() if name != self._settings.name)
+        addresses = [at for at in others if at != self.address]  # this node may have got another one's address
+        backoff = Backoff(_FIRST_REJOIN_DELAY_SECONDS, self._settings.profile.reconnect_interval / SECOND)
+        while addresses and not self._leaving:
+            self._rng.shuffle(addresses)
+            for address in addresses:
                 if await self._join(address):
                     return
-            await asyncio.sleep(pause)
+            await asyncio.sleep(backoff.next_delay())
             if self._has_peers():
                 return
 
@@ -469,20 +465,20 @@ class Gossip:
             case EventReceived():
                 self._on_event(effect.name, effect.payload)
             case QueryAcked():
-                self._answered(effect.id, lambda result: result.acks.append(effect.member))
+                self._update_query(effect.id, lambda result: result.acks.append(effect.member))
             case QueryAnswered():
-                self._answered(effect.id, lambda result: result.answers.update({effect.member: effect.payload}))
+                self._update_query(effect.id, lambda result: result.answers.update({effect.member: effect.payload}))
             case QueryClosed():
-                opened = self._queries.pop(effect.id, None)
-                if opened is not None and not opened.done.done():
-                    opened.done.set_result(opened.result)
+                pending = self._queries.pop(effect.id, None)
+                if pending is not None and not pending.done.done():
+                    pending.done.set_result(pending.result)
             case KeyringChanged():
                 self._keys_changed.set()
             case LeaveDone():
                 self._left.set()
             case NameLost():
-                if self._lost is not None and not self._lost.done():
-                    self._lost.set_exception(
+                if self._name_lost is not None and not self._name_lost.done():
+                    self._name_lost.set_exception(
                         NameTakenError(
                             f"the node at {effect.address} is also called {self._settings.name}: "
                             "names must be unique, so start this one with another --node-name and an empty --data-dir"
@@ -491,10 +487,10 @@ class Gossip:
             case _:
                 raise AssertionError(f"the driver should have handled {effect}")
 
-    def _answered(self, number: int, add: Callable[[QueryResult], None]) -> None:
-        opened = self._queries.get(number)
-        if opened is None:
+    def _update_query(self, query_id: int, add: Callable[[QueryResult], None]) -> None:
+        pending = self._queries.get(query_id)
+        if pending is None:
             return
-        add(opened.result)
-        if opened.enough(opened.result):
-            self._driver.do(lambda: self._serf.queries.close(number))
+        add(pending.result)
+        if pending.enough(pending.result):
+            self._driver.do(lambda: self._serf.queries.close(query_id))

@@ -1,4 +1,6 @@
-"""The timing of gossip."""
+"""Defines the timing of gossip for three kinds of network, with the parameters of memberlist and serf.
+
+A node that misses a probe is suspected, and declared dead unless it refutes the suspicion in time."""
 
 from __future__ import annotations
 
@@ -7,17 +9,15 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.values.units import parse_duration
-
-# ---- The timing of gossip: memberlist's and serf's settings for three kinds of network. All times are in ns.
+from dkronpy.core.values.units import DurationNs, parse_duration
 
 
 class Profile(msgspec.Struct, frozen=True, kw_only=True):
     """Intervals, timeouts and counts. The defaults are for a local network (LAN)."""
 
-    probe_interval: int = parse_duration("1s")
-    """Between two probes. With n nodes, each one is probed every n intervals."""
-    probe_timeout: int = parse_duration("500ms")
+    probe_interval: DurationNs = parse_duration("1s")
+    """A node probes one other node in each interval."""
+    probe_timeout: DurationNs = parse_duration("500ms")
     """How long a node may take to answer a ping before indirect pings start."""
     indirect_checks: int = 3
     """How many other nodes send an indirect ping."""
@@ -28,46 +28,44 @@ class Profile(msgspec.Struct, frozen=True, kw_only=True):
     suspicion."""
     suspicion_max_mult: int = 6
     """With only one accuser, a suspected node has this many times longer. Each confirmation shortens that."""
-    gossip_interval: int = parse_duration("200ms")
-    """Between two rounds of gossip."""
+    gossip_interval: DurationNs = parse_duration("200ms")
     gossip_nodes: int = 3
     """How many nodes get the broadcasts of a round."""
-    gossip_to_the_dead: int = parse_duration("30s")
+    gossip_to_the_dead: DurationNs = parse_duration("30s")
     """How long a dead node still gets broadcasts, so that it can refute. Then SWIM forgets it, but serf doesn't."""
     retransmit_mult: int = 4
     """Each node sends a broadcast retransmit_mult × log10(nodes) times."""
-    push_pull_interval: int = parse_duration("30s")
-    """Between two push/pulls with a random node. Longer with more than 32 nodes."""
-    reclaim_after: int = parse_duration("5s")
+    push_pull_interval: DurationNs = parse_duration("30s")
+    """The time between exchanges of the full state with a random node. It grows with more than 32 nodes."""
+    reclaim_after: DurationNs = parse_duration("5s")
     """After this time another address may take the name of a dead node."""
-    stream_timeout: int = parse_duration("10s")
-    """For a whole exchange over TCP."""
+    stream_timeout: DurationNs = parse_duration("10s")
+    """The time limit of a whole exchange over TCP."""
     packet_size: int = 1400
     """The most bytes in a datagram that every network path can carry."""
     compress: bool = False
     """Whether to compress what is sent. That takes 1 µs per byte and only pays off where bandwidth is expensive.
     Compressed data from others is always accepted."""
 
-    broadcast_timeout: int = parse_duration("5s")
+    broadcast_timeout: DurationNs = parse_duration("5s")
     """How long a leaving node waits until its broadcasts are sent."""
-    leave_delay: int = parse_duration("1s")
-    """How long it then stays, to answer nodes that don't know yet."""
-    reap_interval: int = parse_duration("15s")
-    """Between two checks for members to forget."""
-    reconnect_interval: int = parse_duration("30s")
-    """Between two attempts to reach a failed member."""
-    reconnect_timeout: int = parse_duration("24h")
+    leave_delay: DurationNs = parse_duration("1s")
+    """How long a leaving node stays after that, to answer nodes that don't know yet."""
+    reap_interval: DurationNs = parse_duration("15s")
+    """The time between two checks for members to forget."""
+    reconnect_interval: DurationNs = parse_duration("30s")
+    """The time between two attempts to reach a failed member."""
+    reconnect_timeout: DurationNs = parse_duration("24h")
     """How long a failed member is remembered."""
-    tombstone_timeout: int = parse_duration("24h")
+    tombstone_timeout: DurationNs = parse_duration("24h")
     """How long a member that left is remembered."""
-    intent_timeout: int = parse_duration("5m")
+    intent_timeout: DurationNs = parse_duration("5m")
     """How long the join or leave message of an unknown member is remembered."""
     query_mult: int = 16
     """A query waits query_mult × log10(nodes) × gossip_interval for answers."""
 
 
 LAN: Final = Profile()
-"""Nodes in a local network."""
 
 WAN: Final = Profile(
     probe_interval=parse_duration("5s"),  # a lost packet and a slow path are common
@@ -80,7 +78,7 @@ WAN: Final = Profile(
     stream_timeout=parse_duration("30s"),
     compress=True,
 )
-"""Nodes in distant networks. Slower to suspect a node."""
+"""The profile for nodes in distant networks, which is slower to suspect a node."""
 
 LOCAL: Final = Profile(
     probe_timeout=parse_duration("200ms"),  # no network is in between
@@ -92,7 +90,7 @@ LOCAL: Final = Profile(
     push_pull_interval=parse_duration("15s"),
     stream_timeout=parse_duration("1s"),
 )
-"""Nodes on one machine. Faster."""
+"""The profile for nodes on one machine, which detects failures faster."""
 
 PROFILES: Final = {"lan": LAN, "wan": WAN, "local": LOCAL}
 

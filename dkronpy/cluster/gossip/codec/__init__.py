@@ -1,1 +1,2 @@
-"""The wire format of memberlist and serf. Pure. Limits the size of all input. Raises CodecError for invalid input."""
+"""Implements the wire format of memberlist and serf. All input is limited in size, and invalid input raises
+CodecError."""

@@ -1,4 +1,4 @@
-"""How messages travel: encrypted, in datagrams and in streams."""
+"""Packs gossip messages into UDP datagrams and TCP streams, with memberlist's encryption, compression and checksums."""
 
 from __future__ import annotations
 
@@ -36,9 +36,8 @@ NONCE: Final = 12
 TAG: Final = 16
 BLOCK: Final = 16
 OVERHEAD: Final = 1 + NONCE + TAG
-"""The bytes that encryption adds."""
 KEY_SIZES: Final = (16, 24, 32)
-_REMOVALS_KEPT: Final = 32
+_MAX_REMOVED_DIGESTS: Final = 32
 """The most digests of removed keys that are kept. They have to fit into the answer to a query."""
 
 
@@ -64,11 +63,11 @@ def key_digest(key: bytes) -> str:
 
 
 class Keyring:
-    """At least one key, the primary key first. Raises KeyringError for an invalid key size."""
+    """The cluster's encryption keys, of which the first is the primary key. Invalid operations raise KeyringError."""
 
     def __init__(self, keys: Iterable[bytes], removed: Iterable[str] = ()) -> None:
         self.removed = list(removed)
-        """The digests of the keys that were removed last, for nodes that have missed it."""
+        """The digests of the most recently removed keys, for nodes that have missed the removal."""
         self._ciphers: dict[bytes, AESGCM] = {}
         for key in keys:
             self.add(key)
@@ -102,34 +101,34 @@ class Keyring:
         if key == self.primary:
             raise KeyringError("this is the primary key, which encrypts: use another key first")
         self._ciphers.pop(key, None)
-        self.removed = [*dict.fromkeys([*self.removed, key_digest(key)])][-_REMOVALS_KEPT:]
+        self.removed = [*dict.fromkeys([*self.removed, key_digest(key)])][-_MAX_REMOVED_DIGESTS:]
 
-    def seal(self, plain: bytes, associated: bytes | None = None) -> bytes:
+    def seal(self, plaintext: bytes, associated: bytes | None = None) -> bytes:
         """Encrypt and authenticate `plain`, and authenticate `associated`."""
         nonce = os.urandom(NONCE)
-        sealed = self._ciphers[self.primary].encrypt(nonce, plain, associated)
-        return bytes((SealVersion.PLAIN,)) + nonce + sealed
+        ciphertext = self._ciphers[self.primary].encrypt(nonce, plaintext, associated)
+        return bytes((SealVersion.PLAIN,)) + nonce + ciphertext
 
     def open(self, data: bytes, associated: bytes | None = None) -> bytes:
         """Decrypt data. Raises CodecError if no key fits or the data was changed."""
         if len(data) < OVERHEAD or data[0] > SealVersion.PLAIN:
             raise CodecError("the data is not encrypted, or in an unknown format")
-        nonce, sealed = data[1 : 1 + NONCE], data[1 + NONCE :]
+        nonce, ciphertext = data[1 : 1 + NONCE], data[1 + NONCE :]
         for cipher in self._ciphers.values():
             try:
-                plain = cipher.decrypt(nonce, sealed, associated)
+                plaintext = cipher.decrypt(nonce, ciphertext, associated)
             except InvalidTag:
                 continue
-            return _unpadded(plain) if data[0] == SealVersion.PADDED else plain
+            return _remove_padding(plaintext) if data[0] == SealVersion.PADDED else plaintext
         raise MissingKeyError("no key can decrypt the data")
 
 
-def _unpadded(plain: bytes) -> bytes:
+def _remove_padding(plaintext: bytes) -> bytes:
     """Remove the PKCS#7 padding."""
-    padding = plain[-1] if plain else 0
-    if not 0 < padding <= min(BLOCK, len(plain)):
+    padding = plaintext[-1] if plaintext else 0
+    if not 0 < padding <= min(BLOCK, len(plaintext)):
         raise CodecError("the padding is wrong")
-    return plain[:-padding]
+    return plaintext[:-padding]
 
 
 # ---- Datagrams. They hold one or more messages, and can be compressed, have a checksum and be encrypted.
@@ -138,20 +137,20 @@ MAX_PACKET: Final = 1 << 14
 """The most bytes in a datagram, also after decompression. Memberlist sends 1,400, or a single message that is slightly
 larger."""
 MAX_PARTS: Final = 127
-"""The most messages that we put into a compound. Memberlist before 0.3 misreads more."""
+"""A compound is a message that wraps several others. Memberlist before 0.3 misreads one with more than this many."""
 COMPOUND_HEAD: Final = 2
 COMPOUND_PART: Final = 2
-"""The bytes that a compound adds in total and for each message."""
+"""A compound's header has a length field of this size for each message."""
 CRC_HEAD: Final = 5
-_COMPRESS: Final = bytes((MessageType.COMPRESS,))
-_COMPOUND: Final = bytes((MessageType.COMPOUND,))
-_LZW: Final = 0
+_COMPRESS_PREFIX: Final = bytes((MessageType.COMPRESS,))
+_COMPOUND_PREFIX: Final = bytes((MessageType.COMPOUND,))
+_LZW_ALGORITHM: Final = 0
 
 
 def make_packet(
     messages: Sequence[bytes], *, crc: bool = False, compress: bool = False, keyring: Keyring | None = None
 ) -> bytes:
-    """Encode between one and MAX_PARTS messages as a datagram."""
+    """Encode between one and MAX_COMPOUND_MESSAGES messages as a datagram."""
     data = messages[0] if len(messages) == 1 else make_compound(messages)
     if compress:
         data = min(data, compressed(data), key=len)
@@ -170,7 +169,7 @@ def make_compound(messages: Sequence[bytes]) -> bytes:
 
 def compressed(data: bytes) -> bytes:
     """Wrap data in a compressed message."""
-    return encode_message(Compressed(_LZW, lzw.compress(data)))
+    return encode_message(Compressed(_LZW_ALGORITHM, lzw.compress(data)))
 
 
 def read_packet(data: bytes, keyring: Keyring | None = None) -> list[Message]:
@@ -186,32 +185,31 @@ def read_packet(data: bytes, keyring: Keyring | None = None) -> list[Message]:
         if zlib.crc32(data[CRC_HEAD:]) != int.from_bytes(data[1:CRC_HEAD], "big"):
             raise CodecError("the checksum is wrong")
         data = data[CRC_HEAD:]
-    if data[:1] == _COMPRESS:
+    if data[:1] == _COMPRESS_PREFIX:
         data, _ = decompressed(data, 1, MAX_PACKET)
-    parts = _split(data) if data[:1] == _COMPOUND else (data,)
+    parts = _split_compound(data) if data[:1] == _COMPOUND_PREFIX else (data,)
     return [message for message in map(decode_message, parts) if message is not None]
 
 
-def decompressed(data: bytes, at: int, limit: int) -> tuple[bytes, int]:
-    """Decompress the message at `at`, to at most `limit` bytes. Returns the data and the offset of the message's end.
+def decompressed(data: bytes, offset: int, limit: int) -> tuple[bytes, int]:
+    """Decompress the message at `offset` to at most `limit` bytes. Return the data and the offset of the message's
+    end."""
+    message, offset = decode(Compressed, data, offset)
+    if message.algo != _LZW_ALGORITHM:
+        raise CodecError(f"compression {message.algo} is unknown")
+    return lzw.decompress(message.buf, limit), offset
 
-    Raises CodecError."""
-    compressed, at = decode(Compressed, data, at)
-    if compressed.algo != _LZW:
-        raise CodecError(f"compression {compressed.algo} is unknown")
-    return lzw.decompress(compressed.buf, limit), at
 
-
-def _split(data: bytes) -> Iterator[bytes]:
+def _split_compound(data: bytes) -> Iterator[bytes]:
     if len(data) < COMPOUND_HEAD:
         raise CodecError("a compound is cut off")
-    at = COMPOUND_HEAD + COMPOUND_PART * data[1]
-    for head in range(COMPOUND_HEAD, at, COMPOUND_PART):
-        end = at + int.from_bytes(data[head : head + COMPOUND_PART], "big")
+    offset = COMPOUND_HEAD + COMPOUND_PART * data[1]
+    for head in range(COMPOUND_HEAD, offset, COMPOUND_PART):
+        end = offset + int.from_bytes(data[head : head + COMPOUND_PART], "big")
         if end > len(data):
             raise CodecError("a compound is cut off")
-        yield data[at:end]
-        at = end
+        yield data[offset:end]
+        offset = end
 
 
 # ---- TCP streams, which carry one message each way. Unencrypted ones don't announce their length, so they are decoded
@@ -220,8 +218,8 @@ def _split(data: bytes) -> Iterator[bytes]:
 MAX_STREAM: Final = 8 << 20
 """The most bytes in a stream, also after decompression: enough for 20,000 nodes with the largest tags."""
 MAX_NODES: Final = 20_000
-_SEALED_HEAD: Final = 5
-_PUSH_PULL: Final = bytes((MessageType.PUSH_PULL,))
+_ENCRYPTED_HEADER_BYTES: Final = 5
+_PUSH_PULL_PREFIX: Final = bytes((MessageType.PUSH_PULL,))
 
 
 class PushPull(NamedTuple):
@@ -238,7 +236,7 @@ StreamMessage: TypeAlias = PushPull | Ping | Ack | User | Refusal
 
 def make_stream(message: StreamMessage, *, compress: bool = False, keyring: Keyring | None = None) -> bytes:
     """Encode a message for a stream."""
-    data = _plain(message)
+    data = _encode_stream_message(message)
     if compress:
         data = compressed(data)
     if keyring is None:
@@ -247,10 +245,10 @@ def make_stream(message: StreamMessage, *, compress: bool = False, keyring: Keyr
     return head + keyring.seal(data, head)
 
 
-def _plain(message: StreamMessage) -> bytes:
+def _encode_stream_message(message: StreamMessage) -> bytes:
     if isinstance(message, PushPull):
         header = PushPullHeader(len(message.nodes), len(message.user_state), message.join)
-        return b"".join((_PUSH_PULL, encode(header), *map(encode, message.nodes), message.user_state))
+        return b"".join((_PUSH_PULL_PREFIX, encode(header), *map(encode, message.nodes), message.user_state))
     if isinstance(message, User):
         return bytes((MessageType.USER,)) + encode(UserHeader(len(message.body))) + message.body
     return encode_message(message)
@@ -262,10 +260,10 @@ class StreamReader:
     def __init__(self, keyring: Keyring | None = None) -> None:
         self._keyring = keyring
         self._data = b""
-        self._at = 0
+        self._offset = 0
         """The offset up to which the data is decoded. 0 until the layers around the message are removed."""
-        self._whole = False
-        """Whether all data has arrived, which only encryption and compression tell."""
+        self._is_complete = False
+        """Whether all data is known to have arrived. Only encrypted and compressed streams state their length."""
         self._header: PushPullHeader | None = None
         self._nodes: list[PushPullNode] = []
 
@@ -275,75 +273,75 @@ class StreamReader:
         if len(self._data) > MAX_STREAM:
             raise CodecError(f"the stream has more than {MAX_STREAM} bytes")
         try:
-            if not self._at:
+            if not self._offset:
                 self._unwrap()
             return self._message()
         except Incomplete:
-            if self._whole:
+            if self._is_complete:
                 raise CodecError("the stream ends within its message") from None
             return None
 
     def _unwrap(self) -> None:
-        """Remove the layers around the message. Raises Incomplete if more data is needed."""
-        if _kind(self._data) == MessageType.ENCRYPT:
-            self._data = self._opened()
-            self._whole = True
+        """Remove the layers around the message. Raises IncompleteDataError if more data is needed."""
+        if _message_type(self._data) == MessageType.ENCRYPT:
+            self._data = self._decrypt()
+            self._is_complete = True
         elif self._keyring is not None:
             raise CodecError("the stream is not encrypted, but this cluster uses encryption")
-        if _kind(self._data) == MessageType.COMPRESS:
+        if _message_type(self._data) == MessageType.COMPRESS:
             self._data, _ = decompressed(self._data, 1, MAX_STREAM)
-            self._whole = True
-        _kind(self._data)
-        self._at = 1
+            self._is_complete = True
+        _message_type(self._data)  # This raises if the unwrapped message is empty.
+        self._offset = 1
 
-    def _opened(self) -> bytes:
+    def _decrypt(self) -> bytes:
         if self._keyring is None:
             raise MissingKeyError("the stream is encrypted, but this node has no key")
-        head = self._data[:_SEALED_HEAD]
-        end = _SEALED_HEAD + int.from_bytes(head[1:], "big")
-        if len(head) < _SEALED_HEAD:
+        head = self._data[:_ENCRYPTED_HEADER_BYTES]
+        end = _ENCRYPTED_HEADER_BYTES + int.from_bytes(head[1:], "big")
+        if len(head) < _ENCRYPTED_HEADER_BYTES:
             raise Incomplete("the length is cut off")
         if end > MAX_STREAM:
             raise CodecError(f"the stream has {end} bytes, more than {MAX_STREAM}")
         if len(self._data) < end:
             raise Incomplete("the stream is cut off")
-        return self._keyring.open(self._data[_SEALED_HEAD:end], head)
+        return self._keyring.open(self._data[_ENCRYPTED_HEADER_BYTES:end], head)
 
     def _message(self) -> StreamMessage:
         match self._data[0]:
             case MessageType.PUSH_PULL:
                 return self._push_pull()
             case MessageType.PING:
-                return decode(Ping, self._data, self._at)[0]
+                return decode(Ping, self._data, self._offset)[0]
             case MessageType.ACK:
-                return decode(Ack, self._data, self._at)[0]
+                return decode(Ack, self._data, self._offset)[0]
             case MessageType.USER:
-                header, at = decode(UserHeader, self._data, self._at)
-                return User(self._rest(at, header.user_msg_len))
+                header, offset = decode(UserHeader, self._data, self._offset)
+                return User(self._read_bytes(offset, header.user_msg_len))
             case MessageType.ERROR:
-                return decode(Refusal, self._data, self._at)[0]
+                return decode(Refusal, self._data, self._offset)[0]
             case kind:
                 raise CodecError(f"a stream can't carry a message of kind {kind}")
 
     def _push_pull(self) -> PushPull:
         if self._header is None:
-            self._header, self._at = decode(PushPullHeader, self._data, self._at)
+            self._header, self._offset = decode(PushPullHeader, self._data, self._offset)
             if not 0 <= self._header.nodes <= MAX_NODES:
                 raise CodecError(f"the state has {self._header.nodes} nodes, more than {MAX_NODES}")
         while len(self._nodes) < self._header.nodes:
-            node, self._at = decode(PushPullNode, self._data, self._at)
+            node, self._offset = decode(PushPullNode, self._data, self._offset)
             self._nodes.append(node)
-        return PushPull(self._nodes, self._rest(self._at, self._header.user_state_len), self._header.join)
+        return PushPull(self._nodes, self._read_bytes(self._offset, self._header.user_state_len), self._header.join)
 
-    def _rest(self, at: int, length: int) -> bytes:
+    def _read_bytes(self, offset: int, length: int) -> bytes:
         if not 0 <= length <= MAX_STREAM:
             raise CodecError(f"the state has {length} bytes, more than {MAX_STREAM}")
-        if len(self._data) < at + length:
+        if len(self._data) < offset + length:
             raise Incomplete("the state is cut off")
-        return self._data[at : at + length]
+        return self._data[offset : offset + length]
 
 
-def _kind(data: bytes) -> int:
+def _message_type(data: bytes) -> int:
     if not data:
         raise Incomplete("no message yet")
     return data[0]

@@ -1,4 +1,7 @@
-"""The messages of memberlist, which detect failed nodes."""
+"""Defines the messages of HashiCorp's memberlist protocol, with which nodes detect failures.
+
+Field names follow the Go structs. An incarnation is a counter that a node increments to override older reports about
+itself. Serf is the protocol layer above memberlist."""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ class MessageType(IntEnum):
     ALIVE = 4
     DEAD = 5
     PUSH_PULL = 6
-    """The full state. Only in streams."""
+    """The full membership state, which is only sent over TCP."""
     COMPOUND = 7
     """Wraps several messages."""
     USER = 8
@@ -45,8 +48,9 @@ class NodeState(IntEnum):
     SUSPECT = 1
     """It didn't answer, but may still refute."""
     DEAD = 2
+    """The node has missed a probe, but may still refute the suspicion."""
     LEFT = 3
-    """It announced that it is leaving."""
+    """The node has announced that it is leaving."""
 
 
 class Address(NamedTuple):
@@ -77,7 +81,7 @@ def ip_text(ip: bytes) -> str:
 
 
 class Ping(Record, frozen=True):
-    """Ask `node` for an Ack to the source."""
+    """Asks `node` to send an acknowledgement to the source address."""
 
     kind: ClassVar = MessageType.PING
     seq_no: U32 = 0
@@ -88,7 +92,7 @@ class Ping(Record, frozen=True):
 
 
 class IndirectPing(Record, frozen=True):
-    """Ask another node to ping the target and forward its Ack, or to send a Nack if there is none."""
+    """Asks a node to ping the target and forward its acknowledgement, or to send a Nack if none arrives."""
 
     kind: ClassVar = MessageType.INDIRECT_PING
     seq_no: U32 = 0
@@ -102,7 +106,7 @@ class IndirectPing(Record, frozen=True):
 
 
 class Ack(Record, frozen=True):
-    """The answer to a Ping. Serf uses the payload for its coordinates."""
+    """The answer to a ping. Serf uses the payload for its coordinates."""
 
     kind: ClassVar = MessageType.ACK
     seq_no: U32 = 0
@@ -153,7 +157,7 @@ class User(NamedTuple):
 
 
 class PushPullHeader(Record, frozen=True):
-    """Followed by this number of PushPullNodes, and this number of bytes from serf."""
+    """The start of a full state. `nodes` PushPullNode records follow, and then `user_state_len` bytes from serf."""
 
     nodes: I64 = 0
     user_state_len: I64 = 0
@@ -186,7 +190,7 @@ class Refusal(Record, frozen=True):
 
 
 class Compressed(Record, frozen=True):
-    """Algorithm 0 is LZW."""
+    """A compressed message. The only `algo` is 0, for LZW."""
 
     kind: ClassVar = MessageType.COMPRESS
     algo: U8 = 0
@@ -198,7 +202,7 @@ Message: TypeAlias = Ping | IndirectPing | Ack | Nack | Suspect | Alive | Dead |
 
 REPEATED: Final = 2048
 """How many decoded messages are kept. Each broadcast arrives about ten times, from different nodes."""
-_TYPES: Final = {int(kind.kind): kind for kind in (Ping, IndirectPing, Ack, Nack, Suspect, Alive, Dead)}
+_CLASS_BY_TYPE: Final = {int(kind.kind): kind for kind in (Ping, IndirectPing, Ack, Nack, Suspect, Alive, Dead)}
 
 
 def encode_message(message: Message | Refusal | Compressed) -> bytes:
@@ -215,5 +219,5 @@ def decode_message(data: bytes) -> Message | None:
         raise CodecError("the message is empty")
     if data[0] == MessageType.USER:
         return User(data[1:])
-    kind = _TYPES.get(data[0])
+    kind = _CLASS_BY_TYPE.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]

@@ -1,8 +1,7 @@
-"""MessagePack in the format that Go's codec writes by default. This is the specification from before 2013, with one
-"raw" type for text and bytes.
+"""Encodes and decodes gossip messages in the MessagePack dialect of Go's codec: the specification from before 2013,
+with one "raw" type for both text and bytes.
 
-No library decodes it safely: "raw" may hold any bytes, and strangers choose every length and count.
-"""
+No library decodes it safely, because "raw" may hold any bytes, and untrusted senders choose every length and count."""
 
 from __future__ import annotations
 
@@ -28,17 +27,16 @@ class Incomplete(CodecError):
     """The data ends within a value."""
 
 
-def unpack(data: bytes, at: int = 0, values: int = MAX_VALUES) -> tuple[Value, int]:
-    """Decode the value at `at`. Returns it and the offset of its end.
-
-    Raises Incomplete, and CodecError, also if its containers have more than `values` elements."""
+def unpack(data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[Value, int]:
+    """Return the value at `offset` and the offset of its end. Raises CodecError if the data is invalid or incomplete,
+    or if its containers have more than `values` elements."""
     try:
-        return _unpack(data, at, MAX_DEPTH, [values])
+        return _unpack(data, offset, MAX_DEPTH, [values])
     except (IndexError, struct.error):
         raise Incomplete("the value is cut off") from None
 
 
-_NUMBERS: Final[dict[int, struct.Struct]] = {
+_NUMBER_FORMATS: Final[dict[int, struct.Struct]] = {
     0xCA: struct.Struct(">f"),
     0xCB: struct.Struct(">d"),
     0xCC: struct.Struct(">B"),
@@ -50,54 +48,54 @@ _NUMBERS: Final[dict[int, struct.Struct]] = {
     0xD2: struct.Struct(">i"),
     0xD3: struct.Struct(">q"),
 }
-_RAW_LENGTHS: Final[dict[int, int]] = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
-_COUNT_LENGTHS: Final[dict[int, int]] = {0xDC: 2, 0xDD: 4, 0xDE: 2, 0xDF: 4}
+_RAW_LENGTH_BYTES: Final[dict[int, int]] = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
+_COUNT_LENGTH_BYTES: Final[dict[int, int]] = {0xDC: 2, 0xDD: 4, 0xDE: 2, 0xDF: 4}
 _CONSTANTS: Final[dict[int, bool | None]] = {0xC0: None, 0xC2: False, 0xC3: True}
 
 
-def _unpack(data: bytes, at: int, depth: int, budget: list[int]) -> tuple[Value, int]:
-    """`budget` holds the number of elements that containers may still have."""
-    kind = data[at]
-    at += 1
+def _unpack(data: bytes, offset: int, depth: int, budget: list[int]) -> tuple[Value, int]:
+    """Decode one value. `budget` is a shared counter of the elements that containers may still have."""
+    kind = data[offset]
+    offset += 1
     if kind < 0x80:
-        return kind, at
+        return kind, offset
     if kind >= 0xE0:
-        return kind - 0x100, at
+        return kind - 0x100, offset
     if kind < 0x90:
-        return _map(data, at, kind & 0x0F, depth, budget)
+        return _read_map(data, offset, kind & 0x0F, depth, budget)
     if kind < 0xA0:
-        return _list(data, at, kind & 0x0F, depth, budget)
+        return _read_list(data, offset, kind & 0x0F, depth, budget)
     if kind < 0xC0:
-        return _raw(data, at, kind & 0x1F)
-    if number := _NUMBERS.get(kind):
-        return number.unpack_from(data, at)[0], at + number.size
-    if size := _RAW_LENGTHS.get(kind):
-        length, at = _length(data, at, size)
-        return _raw(data, at, length)
-    if size := _COUNT_LENGTHS.get(kind):
-        count, at = _length(data, at, size)
-        return (_map if kind >= 0xDE else _list)(data, at, count, depth, budget)
+        return _read_raw(data, offset, kind & 0x1F)
+    if number := _NUMBER_FORMATS.get(kind):
+        return number.unpack_from(data, offset)[0], offset + number.size
+    if size := _RAW_LENGTH_BYTES.get(kind):
+        length, offset = _read_length(data, offset, size)
+        return _read_raw(data, offset, length)
+    if size := _COUNT_LENGTH_BYTES.get(kind):
+        count, offset = _read_length(data, offset, size)
+        return (_read_map if kind >= 0xDE else _read_list)(data, offset, count, depth, budget)
     try:
-        return _CONSTANTS[kind], at
+        return _CONSTANTS[kind], offset
     except KeyError:
         raise CodecError(f"a value can't start with byte {kind:#04x}") from None
 
 
-def _length(data: bytes, at: int, size: int) -> tuple[int, int]:
-    end = at + size
+def _read_length(data: bytes, offset: int, size: int) -> tuple[int, int]:
+    end = offset + size
     if end > len(data):
         raise Incomplete("a length is cut off")
-    return int.from_bytes(data[at:end], "big"), end
+    return int.from_bytes(data[offset:end], "big"), end
 
 
-def _raw(data: bytes, at: int, length: int) -> tuple[bytes, int]:
-    end = at + length
+def _read_raw(data: bytes, offset: int, length: int) -> tuple[bytes, int]:
+    end = offset + length
     if end > len(data):
         raise Incomplete("text is cut off")
-    return data[at:end], end
+    return data[offset:end], end
 
 
-def _enter(count: int, depth: int, budget: list[int]) -> None:
+def _check_limits(count: int, depth: int, budget: list[int]) -> None:
     budget[0] -= count
     if budget[0] < 0:
         raise CodecError("too many values in one message")
@@ -105,28 +103,28 @@ def _enter(count: int, depth: int, budget: list[int]) -> None:
         raise CodecError(f"values are nested deeper than {MAX_DEPTH}")
 
 
-def _list(data: bytes, at: int, count: int, depth: int, budget: list[int]) -> tuple[list[Value], int]:
-    _enter(count, depth, budget)
+def _read_list(data: bytes, offset: int, count: int, depth: int, budget: list[int]) -> tuple[list[Value], int]:
+    _check_limits(count, depth, budget)
     values: list[Value] = []
     for _ in range(count):
-        value, at = _unpack(data, at, depth - 1, budget)
+        value, offset = _unpack(data, offset, depth - 1, budget)
         values.append(value)
-    return values, at
+    return values, offset
 
 
-def _map(data: bytes, at: int, count: int, depth: int, budget: list[int]) -> tuple[dict[bytes, Value], int]:
-    _enter(count, depth, budget)
+def _read_map(data: bytes, offset: int, count: int, depth: int, budget: list[int]) -> tuple[dict[bytes, Value], int]:
+    _check_limits(count, depth, budget)
     values: dict[bytes, Value] = {}
     for _ in range(count):
-        kind = data[at]
-        if 0xA0 <= kind < 0xC0:  # as for all names of fields: this makes reading a third quicker
-            key, at = _raw(data, at + 1, kind & 0x1F)
+        kind = data[offset]
+        if 0xA0 <= kind < 0xC0:  # A fast path for short keys such as field names, which saves a third of the time.
+            key, offset = _read_raw(data, offset + 1, kind & 0x1F)
         else:
-            key, at = _unpack(data, at, 0, budget)
+            key, offset = _unpack(data, offset, 0, budget)
         if not isinstance(key, bytes):
             raise CodecError("the key of a map must be text")
-        values[key], at = _unpack(data, at, depth - 1, budget)
-    return values, at
+        values[key], offset = _unpack(data, offset, depth - 1, budget)
+    return values, offset
 
 
 Packable: TypeAlias = "bool | int | float | bytes | str | Sequence[Packable] | Mapping[str, Packable] | None"
@@ -145,7 +143,7 @@ def pack(value: Packable) -> bytes:
 
 def pack_raw(value: bytes) -> bytes:
     """Encode text or bytes."""
-    return _head(len(value), 0xA0, 32, (0xDA, 0xDB)) + value
+    return _pack_header(len(value), 0xA0, 32, (0xDA, 0xDB)) + value
 
 
 def pack_int(value: int) -> bytes:
@@ -154,7 +152,7 @@ def pack_int(value: int) -> bytes:
         return bytes((value & 0xFF,))
     for kind in (0xCC, 0xCD, 0xCE, 0xCF) if value >= 0 else (0xD0, 0xD1, 0xD2, 0xD3):
         try:
-            return bytes((kind,)) + _NUMBERS[kind].pack(value)
+            return bytes((kind,)) + _NUMBER_FORMATS[kind].pack(value)
         except struct.error:
             continue
     raise ValueError(f"{value} has more than 64 bits")
@@ -162,15 +160,15 @@ def pack_int(value: int) -> bytes:
 
 def pack_list_head(count: int) -> bytes:
     """Encode the head of a list. Its values follow."""
-    return _head(count, 0x90, 16, (0xDC, 0xDD))
+    return _pack_header(count, 0x90, 16, (0xDC, 0xDD))
 
 
 def pack_map_head(count: int) -> bytes:
     """Encode the head of a map. Each key and its value follow."""
-    return _head(count, 0x80, 16, (0xDE, 0xDF))
+    return _pack_header(count, 0x80, 16, (0xDE, 0xDF))
 
 
-def _head(count: int, short: int, limit: int, kinds: tuple[int, int]) -> bytes:
+def _pack_header(count: int, short: int, limit: int, kinds: tuple[int, int]) -> bytes:
     if count < limit:
         return bytes((short | count,))
     if count < 0x10000:
@@ -195,7 +193,7 @@ def _pack_bool(value: bool) -> bytes:
 
 
 def _pack_float(value: float) -> bytes:
-    return b"\xcb" + _NUMBERS[0xCB].pack(value)
+    return b"\xcb" + _NUMBER_FORMATS[0xCB].pack(value)
 
 
 _PACKERS: Final = cast(

@@ -1,4 +1,4 @@
-"""Records on the wire: maps with the names of Go's struct fields as keys.
+"""Converts gossip's message structs to and from MessagePack maps, whose keys are the names of Go's struct fields.
 
 As in Go, missing or nil fields get their zero value, and unknown fields are ignored. Unlike Go, the size of every text
 and list is limited.
@@ -56,12 +56,10 @@ def encode(record: Record) -> bytes:
     return _record_writer(type(record))(record)
 
 
-def decode(kind: type[R], data: bytes, at: int = 0, values: int = MAX_VALUES) -> tuple[R, int]:
-    """Decode the record at `at`, with at most `values` values. Returns it and the offset of its end.
-
-    Raises Incomplete and CodecError."""
-    value, at = unpack(data, at, values)
-    return _record_reader(kind)(value), at
+def decode(kind: type[R], data: bytes, offset: int = 0, values: int = MAX_VALUES) -> tuple[R, int]:
+    """Return the record at `offset`, which may have `values` elements, and the offset of its end. Raises CodecError."""
+    value, offset = unpack(data, offset, values)
+    return _record_reader(kind)(value), offset
 
 
 # ---- reading
@@ -87,7 +85,7 @@ def _record_reader(kind: type[R]) -> Callable[[Value], R]:
 
 
 def _reader(hint: Any) -> _Reader:
-    """Return the reader for this type. Nil never gets here, except as an element of a list."""
+    """Return a function that validates and converts a decoded value of the given type."""
     origin: object = get_origin(hint)
     arguments = get_args(hint)
     if origin is Annotated:

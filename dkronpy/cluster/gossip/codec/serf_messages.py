@@ -1,4 +1,6 @@
-"""The messages of serf. Memberlist carries them as user messages."""
+"""Defines the messages of HashiCorp's serf protocol, which memberlist carries as user messages.
+
+Field names follow the Go structs. A push/pull is an exchange of the full state between two nodes."""
 
 from __future__ import annotations
 
@@ -106,6 +108,7 @@ class UserEvent(Record, frozen=True):
     name: str = ""
     payload: bytes = b""
     cc: bool = False
+    """Whether receivers may coalesce events of the same name. Serf defines the field, and dkronpy ignores it."""
 
 
 class Query(Record, frozen=True):
@@ -196,13 +199,13 @@ SerfMessage: TypeAlias = LeaveIntent | JoinIntent | UserEvent | Query | Response
 Payload: TypeAlias = SerfMessage | SerfState | KeyRequest | KeyResponse | WireMember
 P = TypeVar("P", SerfState, KeyRequest, KeyResponse, WireMember)
 
-_TYPES: Final[dict[int, type[SerfMessage]]] = {
+_CLASS_BY_KIND: Final[dict[int, type[SerfMessage]]] = {
     kind.kind: kind for kind in (LeaveIntent, JoinIntent, UserEvent, Query, Response)
 }
 
 
 class Relay(NamedTuple):
-    """Forward `body`, a serf message."""
+    """A request to forward the serf message `body` to the node `name`."""
 
     to: Address
     name: str
@@ -226,11 +229,11 @@ def decode_serf(data: bytes) -> SerfMessage | Relay | None:
     if not data:
         raise CodecError("the serf message is empty")
     if data[0] == SerfKind.RELAY:
-        header, at = decode(RelayHeader, data, 1)
+        header, offset = decode(RelayHeader, data, 1)
         if header.dest_addr.port not in range(1 << 16):
             raise CodecError(f"{header.dest_addr.port} is not a port")
-        return Relay(Address(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[at:])
-    kind = _TYPES.get(data[0])
+        return Relay(Address(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[offset:])
+    kind = _CLASS_BY_KIND.get(data[0])
     return None if kind is None else decode(kind, data, 1)[0]
 
 

@@ -1,1 +1,1 @@
-"""Serf on top of SWIM: members with tags, joining and leaving in Lamport order, events, queries, coordinates. Pure."""
+"""Implements serf on top of SWIM's failure detection: tags, graceful leaving, events, queries and coordinates."""

@@ -1,4 +1,4 @@
-"""The queries that serf itself asks and answers."""
+"""Answers serf's built-in queries, such as key rotation, and resolves conflicts between nodes with the same name."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ from dkronpy.cluster.gossip.serf.queries import MAX_RESPONSE, Queries
 from dkronpy.cluster.gossip.swim.nodes import Node
 from dkronpy.cluster.gossip.swim.outlet import suspicion_timeout
 from dkronpy.cluster.gossip.swim.swim import Swim
+from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
 
@@ -34,17 +35,15 @@ log = logging.getLogger(__name__)
 
 
 class InternalName(StrEnum):
-    """The names of these queries."""
-
     PING = "_serf_ping"
-    """Only needs an acknowledgement."""
+    """This query has no answer besides its acknowledgement."""
     CONFLICT = "_serf_conflict"
     INSTALL_KEY = "_serf_install-key"
     USE_KEY = "_serf_use-key"
     REMOVE_KEY = "_serf_remove-key"
     LIST_KEYS = "_serf_list-keys"
     REMOVED_KEYS = "dkron-removed-keys"
-    """Not one of serf's. The answer is the digests of the keys that were removed, separated by spaces."""
+    """This query is dkronpy's own. The answer lists the digests of the removed keys, separated by spaces."""
 
 
 class InternalQueries:
@@ -60,26 +59,26 @@ class InternalQueries:
         """Return this node's answer, or None."""
         match query.name:
             case InternalName.CONFLICT:
-                return self._who_has(query.payload.decode(errors="replace"))
+                return self._vote_on_name(query.payload.decode(errors="replace"))
             case InternalName.LIST_KEYS:
                 return self._list_keys(query)
             case InternalName.INSTALL_KEY:
-                return self._change(query, Keyring.add)
+                return self._change_keyring(query, Keyring.add)
             case InternalName.USE_KEY:
-                return self._change(query, Keyring.use)
+                return self._change_keyring(query, Keyring.use)
             case InternalName.REMOVE_KEY:
-                return self._change(query, Keyring.remove)
+                return self._change_keyring(query, Keyring.remove)
             case InternalName.REMOVED_KEYS if self._keyring is not None:
                 return " ".join(self._keyring.removed).encode()
             case _:
                 return None
 
-    def _who_has(self, name: str) -> bytes | None:
+    def _vote_on_name(self, name: str) -> bytes | None:
         """Return the member with this name. A node doesn't vote about itself."""
-        known = self._members.get(name)
-        if name == self._me or known is None:
+        entry = self._members.get(name)
+        if name == self._me or entry is None:
             return None
-        member = known.member
+        member = entry.member
         return encode_serf(
             WireMember(
                 member.name,
@@ -96,7 +95,7 @@ class InternalQueries:
             )
         )
 
-    def _change(self, query: Query, change: Callable[[Keyring, bytes], None]) -> bytes:
+    def _change_keyring(self, query: Query, change: Callable[[Keyring, bytes], None]) -> bytes:
         if self._keyring is None:
             return encode_serf(KeyResponse(False, "this node has no keyring: gossip is not encrypted"))
         try:
@@ -124,7 +123,7 @@ class InternalQueries:
 
 # ---- Resolves name conflicts. If two nodes have the same name, the members vote, and the loser stops.
 
-_ROUNDS: Final = 5
+_PROPAGATION_ROUNDS: Final = 5
 """Gossip rounds after which a broadcast has almost certainly reached all nodes."""
 
 
@@ -140,39 +139,39 @@ class Conflicts:
         """The other node with this name, until the votes are counted."""
 
     def on_conflict(self, node: Node, address: Address) -> None:
-        """A node at `address` has the same name as `node`."""
+        """Handle a report that a node at `address` has the same name as `node`."""
         if node is not self._swim.me:
             log.warning("two nodes are called %s: one at %s, one at %s", node.name, node.address, address)
             return
         if self._other is None:
             log.info("another %s was reported at %s; the members will vote on the name", node.name, address)
-            self._context.after(self._vote_delay(), self._prepare)
+            self._context.after(self._vote_delay(), self._announce_before_vote)
         self._other = address
 
-    def _vote_delay(self) -> int:
+    def _vote_delay(self) -> DurationNs:
         """Return how long to wait before the vote. The other node may be this one before it restarted at a new address.
         In that case the old address is soon found dead."""
         suspicion = suspicion_timeout(self._profile.suspicion_mult, len(self._swim.nodes), self._profile.probe_interval)
         return 2 * suspicion + self._profile.reclaim_after
 
-    def _prepare(self) -> None:
+    def _announce_before_vote(self) -> None:
         """Before the vote, announce this node to all members that don't consider the other one alive."""
         self._swim.announce()
-        self._context.after(_ROUNDS * self._profile.gossip_interval, self._vote)
+        self._context.after(_PROPAGATION_ROUNDS * self._profile.gossip_interval, self._vote)
 
     def _vote(self) -> None:
-        self._queries.ask(InternalName.CONFLICT, self._swim.me.name.encode(), collect=self._count)
+        self._queries.ask(InternalName.CONFLICT, self._swim.me.name.encode(), collect=self._count_votes)
 
-    def _count(self, answers: dict[str, bytes]) -> None:
+    def _count_votes(self, answers: dict[str, bytes]) -> None:
         """Count the votes. This node gives up the name unless it has a majority. Without votes nothing happens."""
         other, self._other = self._other, None
-        mine = sum(self._is_mine(*answer) for answer in answers.items())
-        level = logging.INFO if mine == len(answers) else logging.WARNING
-        log.log(level, "%d of %d members voted that the name belongs to this node", mine, len(answers))
-        if answers and other is not None and mine <= len(answers) // 2:
+        own_votes = sum(self._is_vote_for_self(*answer) for answer in answers.items())
+        level = logging.INFO if own_votes == len(answers) else logging.WARNING
+        log.log(level, "%d of %d members voted that the name belongs to this node", own_votes, len(answers))
+        if answers and other is not None and own_votes <= len(answers) // 2:
             self._context.emit(NameLost(other))
 
-    def _is_mine(self, voter: str, payload: bytes) -> bool:
+    def _is_vote_for_self(self, voter: str, payload: bytes) -> bool:
         try:
             member = decode_as(WireMember, payload)
             return Address(ip_text(member.addr), member.port) == self._swim.me.address

@@ -1,4 +1,4 @@
-"""Lamport time."""
+"""Provides the Lamport clocks with which serf orders gossip messages, and detects duplicates among them."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Final, Generic, TypeVar
 
 # ---- Lamport clocks, which order events without real time.
 
-_FARTHEST: Final = 1 << 62
+_MAX_PLAUSIBLE_TIME: Final = 1 << 62
 
 
 class LamportClock:
-    """`time` is the time of this node's next event."""
+    """A logical clock. `time` is the time of this node's next event."""
 
     def __init__(self, time: int = 1) -> None:
         self.time = time
@@ -25,14 +25,13 @@ class LamportClock:
     def witness(self, time: int) -> None:
         """Advance the clock past the time of an event from another node. Ignores times that no clock can reach.
         Otherwise one bad message could set all clocks to their maximum."""
-        if time < _FARTHEST:
+        if time < _MAX_PLAUSIBLE_TIME:
             self.time = max(self.time, time + 1)
 
 
 # ---- Remembers recent events and queries by Lamport time, so that each is handled only once.
 
 KEPT: Final = 512
-"""How many Lamport times are remembered. Older items are ignored."""
 MAX_ITEMS: Final = 64
 """The most items of one Lamport time. There are several if nodes act at the same time."""
 
@@ -40,23 +39,24 @@ T = TypeVar("T", bound=Hashable)
 
 
 class Recent(Generic[T]):
-    """The items of the last KEPT Lamport times. Items older than `least` are ignored too."""
+    """A ring buffer of the items of recent Lamport times. Older items, and items before `min_time`, never count as
+    new."""
 
-    def __init__(self, least: int) -> None:
-        self.least = least
+    def __init__(self, min_time: int) -> None:
+        self.least = min_time
         self._times: dict[int, tuple[int, dict[T, None]]] = {}
 
     def add(self, ltime: int, item: T, clock: int) -> bool:
         """Add an item. Returns whether it is new. `clock` is the current Lamport time."""
         if ltime < self.least or ltime + KEPT < clock:
             return False
-        place = ltime % KEPT
-        seen, items = self._times.get(place, (-1, {}))
-        if seen != ltime:
-            if seen > ltime:
+        slot = ltime % KEPT
+        slot_time, items = self._times.get(slot, (-1, {}))
+        if slot_time != ltime:
+            if slot_time > ltime:
                 return False
             items = dict[T, None]()
-            self._times[place] = ltime, items
+            self._times[slot] = ltime, items
         if item in items or len(items) >= MAX_ITEMS:
             return False
         items[item] = None

@@ -1,4 +1,7 @@
-"""The members and their tags."""
+"""Keeps serf's table of the cluster's members, with their tags and status.
+
+The SWIM layer reports which nodes respond. Intents, the messages in which nodes announce that they join or leave, let
+serf tell a graceful leave from a failure."""
 
 from __future__ import annotations
 
@@ -15,12 +18,13 @@ from dkronpy.cluster.gossip.profile import Profile
 from dkronpy.cluster.gossip.serf.lamport import LamportClock
 from dkronpy.cluster.gossip.swim.nodes import MAX_META, Node
 from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.values.units import TimeNs
 
 log = logging.getLogger(__name__)
 
 # ---- Tags on the wire: 0xFF, followed by a map. Without the 0xFF it is only the role, as in serf's protocol 2.
 
-_MAGIC: Final = b"\xff"
+_TAGS_PREFIX: Final = b"\xff"
 
 
 class TagsError(ValueError):
@@ -28,8 +32,8 @@ class TagsError(ValueError):
 
 
 def encode_tags(tags: Mapping[str, str]) -> bytes:
-    """Raises TagsError if they need more than MAX_META bytes."""
-    meta = _MAGIC + pack(dict(tags))
+    """Encode tags for gossip. Raises TagsError if they are too large."""
+    meta = _TAGS_PREFIX + pack(dict(tags))
     if len(meta) > MAX_META:
         raise TagsError(
             f"the node's tags need {len(meta)} bytes, {len(meta) - MAX_META} more than gossip can carry: "
@@ -40,7 +44,7 @@ def encode_tags(tags: Mapping[str, str]) -> bytes:
 
 def decode_tags(meta: bytes) -> dict[str, str]:
     """Return the tags, or none if they can't be read."""
-    if not meta.startswith(_MAGIC):
+    if not meta.startswith(_TAGS_PREFIX):
         return {"role": meta.decode(errors="replace")}
     try:
         tags, _ = unpack(meta, 1)
@@ -68,7 +72,7 @@ class Known:
 
     member: Member
     ltime: int = 0
-    gone_at: int = 0
+    gone_at: TimeNs = 0
 
     @property
     def status(self) -> MemberStatus:
@@ -83,11 +87,11 @@ class Known:
 class _Intent:
     leaving: bool
     ltime: int
-    at: int
+    at: TimeNs
 
 
 class Members:
-    """All members, by name. Calls `refute` when others wrongly report that this node is leaving, and `forgotten` with
+    """All members, by name. Calls `refute` when others wrongly report that this node is leaving, and `on_forget` with
     the name of a member that was removed."""
 
     def __init__(
@@ -97,113 +101,110 @@ class Members:
         me: str,
         clock: LamportClock,
         refute: Callable[[], None],
-        forgotten: Callable[[str], None],
+        on_forget: Callable[[str], None],
     ) -> None:
         self._context = context
         self._profile = profile
         self._me = me
         self._clock = clock
         self._refute = refute
-        self._forgotten = forgotten
-        self._known: dict[str, Known] = {}
+        self._on_forget = on_forget
+        self._entries: dict[str, Known] = {}
         self._sorted: Sequence[Member] | None = None
         self._intents: dict[str, _Intent] = {}
         self.leaving = False
         """Whether this node is leaving."""
 
     def __len__(self) -> int:
-        return len(self._known)
+        return len(self._entries)
 
     def __iter__(self) -> Iterator[Known]:
-        return iter(self._known.values())
+        return iter(self._entries.values())
 
     def get(self, name: str) -> Known | None:
-        return self._known.get(name)
+        return self._entries.get(name)
 
     def by_name(self) -> Sequence[Member]:
         """Return the members, sorted by name. The result is the same object until a member changes."""
         if self._sorted is None:
-            self._sorted = tuple(sorted((known.member for known in self), key=lambda member: member.name))
+            self._sorted = tuple(sorted((entry.member for entry in self), key=lambda member: member.name))
         return self._sorted
 
     def count(self, status: MemberStatus) -> int:
-        """Return the number of members with this status."""
-        return sum(known.status is status for known in self)
+        return sum(entry.status is status for entry in self)
 
     def of(self, status: MemberStatus) -> list[Known]:
-        """Return the members with this status."""
-        return [known for known in self if known.status is status]
+        return [entry for entry in self if entry.status is status]
 
     # ---- reports from SWIM
 
     def joined(self, node: Node) -> None:
-        """A node has joined or rejoined."""
-        known = self._known.get(node.name)
+        entry = self._entries.get(node.name)
         status, ltime = MemberStatus.ALIVE, 0
-        if known is None:
+        if entry is None:
             intent = self._intents.pop(node.name, None)
             if intent is not None:
                 ltime = intent.ltime
                 status = MemberStatus.LEAVING if intent.leaving else MemberStatus.ALIVE
-            self._known[node.name] = Known(_member(node, status), ltime)
+            self._entries[node.name] = Known(_member(node, status), ltime)
         else:
-            known.member, known.gone_at = _member(node, status), 0
+            entry.member, entry.gone_at = _member(node, status), 0
         log.info("member %s joined at %s", node.name, node.address)
         self._changed()
 
     def left(self, node: Node) -> None:
-        """A node has died or left. It has failed, unless it announced before that it is leaving."""
-        known = self._known.get(node.name)
-        if known is None or known.status not in (MemberStatus.ALIVE, MemberStatus.LEAVING):
+        """Mark a node that is gone as failed, or as left if it had announced that it was leaving."""
+        entry = self._entries.get(node.name)
+        if entry is None or entry.status not in (MemberStatus.ALIVE, MemberStatus.LEAVING):
             return
-        meant = known.status is MemberStatus.LEAVING or node.state is NodeState.LEFT
-        self._set(known, MemberStatus.LEFT if meant else MemberStatus.FAILED)
-        known.gone_at = self._context.now
-        log.info("member %s %s", node.name, "left" if meant else "failed")
+        is_graceful = entry.status is MemberStatus.LEAVING or node.state is NodeState.LEFT
+        self._set_status(entry, MemberStatus.LEFT if is_graceful else MemberStatus.FAILED)
+        entry.gone_at = self._context.now
+        log.info("member %s %s", node.name, "left" if is_graceful else "failed")
 
     def updated(self, node: Node) -> None:
-        """A node has changed its tags or address."""
-        known = self._known.get(node.name)
-        if known is not None:
-            known.member = _member(node, known.status)
+        """Take over a node's new tags or address."""
+        entry = self._entries.get(node.name)
+        if entry is not None:
+            entry.member = _member(node, entry.status)
             self._changed()
 
     # ---- messages from members. Both methods return whether the message is new
 
     def leave_intent(self, leave: LeaveIntent) -> bool:
-        """A member is leaving, or a failed member is declared to have left."""
+        """Handle the announcement that a member is leaving, or that a failed member should count as left."""
         self._clock.witness(leave.ltime)
-        known = self._known.get(leave.node)
-        if known is None:
-            return self._remember(leave.node, leaving=True, ltime=leave.ltime)
-        if leave.ltime <= known.ltime:
+        entry = self._entries.get(leave.node)
+        if entry is None:
+            return self._remember_intent(leave.node, leaving=True, ltime=leave.ltime)
+        if leave.ltime <= entry.ltime:
             return False
         if leave.node == self._me and not self.leaving:
             self._refute()
             return False
-        known.ltime = leave.ltime
-        if known.status is MemberStatus.ALIVE:
-            self._set(known, MemberStatus.LEAVING)
-        elif known.status is MemberStatus.FAILED:
-            self._set(known, MemberStatus.LEFT)
+        entry.ltime = leave.ltime
+        if entry.status is MemberStatus.ALIVE:
+            self._set_status(entry, MemberStatus.LEAVING)
+        elif entry.status is MemberStatus.FAILED:
+            self._set_status(entry, MemberStatus.LEFT)
         if leave.prune:
-            self._prune(known)
+            self._prune(entry)
         return True
 
     def join_intent(self, join: JoinIntent) -> bool:
-        """A member has joined. This overrides an older leave message."""
+        """Handle the announcement that a member has joined, which overrides an older leave intent."""
         self._clock.witness(join.ltime)
-        known = self._known.get(join.node)
-        if known is None:
-            return self._remember(join.node, leaving=False, ltime=join.ltime)
-        if join.ltime <= known.ltime:
+        entry = self._entries.get(join.node)
+        if entry is None:
+            return self._remember_intent(join.node, leaving=False, ltime=join.ltime)
+        if join.ltime <= entry.ltime:
             return False
-        known.ltime = join.ltime
-        if known.status is MemberStatus.LEAVING:
-            self._set(known, MemberStatus.ALIVE)
+        entry.ltime = join.ltime
+        if entry.status is MemberStatus.LEAVING:
+            self._set_status(entry, MemberStatus.ALIVE)
         return True
 
-    def _remember(self, name: str, *, leaving: bool, ltime: int) -> bool:
+    def _remember_intent(self, name: str, *, leaving: bool, ltime: int) -> bool:
         """Remember a message about an unknown node, which may become a member later."""
         intent = self._intents.get(name)
         if intent is None and len(self._intents) >= _MAX_INTENTS:
@@ -213,13 +214,13 @@ class Members:
         self._intents[name] = _Intent(leaving, ltime, self._context.now)
         return True
 
-    def _prune(self, known: Known) -> None:
+    def _prune(self, entry: Known) -> None:
         """Forget a member. If it is still leaving, wait until it must have left."""
-        if known.status is MemberStatus.LEAVING:
+        if entry.status is MemberStatus.LEAVING:
             delay = self._profile.broadcast_timeout + self._profile.leave_delay
-            self._context.after(delay, lambda: self._forget(known))
+            self._context.after(delay, lambda: self._forget(entry))
         else:
-            self._forget(known)
+            self._forget(entry)
 
     # ---- time
 
@@ -230,23 +231,23 @@ class Members:
             MemberStatus.FAILED: self._profile.reconnect_timeout,
             MemberStatus.LEFT: self._profile.tombstone_timeout,
         }
-        for known in list(self):
-            timeout = timeouts.get(known.status)
-            if timeout is not None and now - known.gone_at > timeout:
-                self._forget(known)
+        for entry in list(self):
+            timeout = timeouts.get(entry.status)
+            if timeout is not None and now - entry.gone_at > timeout:
+                self._forget(entry)
         old = now - self._profile.intent_timeout
         self._intents = {name: intent for name, intent in self._intents.items() if intent.at >= old}
 
-    def _forget(self, known: Known) -> None:
-        name = known.member.name
-        if self._known.get(name) is known and name != self._me:
-            del self._known[name]
+    def _forget(self, entry: Known) -> None:
+        name = entry.member.name
+        if self._entries.get(name) is entry and name != self._me:
+            del self._entries[name]
             log.info("forgot member %s", name)
-            self._forgotten(name)
+            self._on_forget(name)
             self._changed()
 
-    def _set(self, known: Known, status: MemberStatus) -> None:
-        known.member = known.member.with_status(status)
+    def _set_status(self, entry: Known, status: MemberStatus) -> None:
+        entry.member = entry.member.with_status(status)
         self._changed()
 
     def _changed(self) -> None:

@@ -1,4 +1,5 @@
-"""Queries: sends this node's own and collects the answers, and answers those of other nodes."""
+"""Implements serf's queries, which are requests that gossip spreads to all nodes, and that each node answers
+directly."""
 
 from __future__ import annotations
 
@@ -28,6 +29,7 @@ from dkronpy.cluster.gossip.swim.outlet import Broadcasts
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.values.go_pattern import PatternError, found
+from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
 
@@ -36,8 +38,7 @@ MAX_RESPONSE: Final = 1024
 """The most bytes in these messages, which must fit into a datagram."""
 MAX_FILTERS: Final = 8
 _MAX_RELAYS: Final = 5
-_RELAY_SINCE: Final = 5
-"""The first memberlist protocol with relays."""
+_MIN_PROTOCOL_FOR_RELAY: Final = 5
 
 
 Collect: TypeAlias = Callable[[dict[str, bytes]], None]
@@ -45,7 +46,7 @@ Collect: TypeAlias = Callable[[dict[str, bytes]], None]
 
 
 @dataclass(eq=False, slots=True)
-class _Asked:
+class _OpenQuery:
     """An open query of this node."""
 
     id: int
@@ -55,7 +56,7 @@ class _Asked:
 
 
 class Queries:
-    """All queries. `answer` returns this node's answer to a query that matches it, or None."""
+    """Sends this node's queries, and responds to incoming ones with the result of `answer`, unless that is None."""
 
     def __init__(
         self,
@@ -73,11 +74,11 @@ class Queries:
         self._clock = clock
         self._answer = answer
         self._recent = Recent[int](clock.time)
-        self._open: dict[int, _Asked] = {}
-        """By Lamport time."""
+        self._open: dict[int, _OpenQuery] = {}
+        """This node's open queries, by their Lamport time."""
         self.broadcasts = Broadcasts()
 
-    def timeout(self) -> int:
+    def timeout(self) -> DurationNs:
         """Return how long a query stays open. In this time it almost certainly reaches all members, and they answer."""
         alive = self._members.count(MemberStatus.ALIVE)
         return self._profile.gossip_interval * self._profile.query_mult * math.ceil(math.log10(alive + 1))
@@ -93,7 +94,7 @@ class Queries:
         tags: Mapping[str, str] | None = None,
         ack: bool = False,
         relays: int = 0,
-        timeout: int = 0,
+        timeout: DurationNs = 0,
         collect: Collect | None = None,
     ) -> int:
         """Query all members, or those with these names or with tags that match these regular expressions. Returns the
@@ -116,38 +117,37 @@ class Queries:
             name,
             payload,
         )
-        wire = encode_serf(query)
-        if len(wire) > MAX_QUERY:
-            raise ValueError(f"the query has {len(wire)} bytes, and at most {MAX_QUERY} are allowed")
-        self._open[query.ltime] = _Asked(query.id, collect)
+        encoded = encode_serf(query)
+        if len(encoded) > MAX_QUERY:
+            raise ValueError(f"the query has {len(encoded)} bytes, and at most {MAX_QUERY} are allowed")
+        self._open[query.ltime] = _OpenQuery(query.id, collect)
         self._context.after(query.timeout, lambda: self.close(query.id))
         self.on_query(query)
-        self.broadcasts.add(wire)
+        self.broadcasts.add(encoded)
         self._swim.outlet.wake()
         return query.id
 
-    def close(self, number: int) -> None:
-        """Close the query with this id."""
-        for ltime, asked in self._open.items():
-            if asked.id == number:
+    def close(self, query_id: int) -> None:
+        for ltime, open_query in self._open.items():
+            if open_query.id == query_id:
                 del self._open[ltime]
-                self._context.emit(QueryClosed(number))
-                if asked.collect is not None:
-                    asked.collect(asked.answers)
+                self._context.emit(QueryClosed(query_id))
+                if open_query.collect is not None:
+                    open_query.collect(open_query.answers)
                 break
 
     def on_response(self, response: Response) -> None:
         """Handle an answer. With relays it can arrive several times."""
-        asked = self._open.get(response.ltime)
-        if asked is None or asked.id != response.id:
+        open_query = self._open.get(response.ltime)
+        if open_query is None or open_query.id != response.id:
             log.debug("ignored an answer from %s: its query isn't open", response.from_)
         elif response.flags & QueryFlags.ACK:
-            if response.from_ not in asked.acks:
-                asked.acks.add(response.from_)
-                self._context.emit(QueryAcked(asked.id, response.from_))
-        elif response.from_ not in asked.answers:
-            asked.answers[response.from_] = response.payload
-            self._context.emit(QueryAnswered(asked.id, response.from_, response.payload))
+            if response.from_ not in open_query.acks:
+                open_query.acks.add(response.from_)
+                self._context.emit(QueryAcked(open_query.id, response.from_))
+        elif response.from_ not in open_query.answers:
+            open_query.answers[response.from_] = response.payload
+            self._context.emit(QueryAnswered(open_query.id, response.from_, response.payload))
 
     # ---- queries of other nodes
 
@@ -156,7 +156,7 @@ class Queries:
         self._clock.witness(query.ltime)
         if not self._recent.add(query.ltime, query.id, self._clock.time):
             return False
-        if self._meant(query.filters):
+        if self._matches_filters(query.filters):
             if query.flags & QueryFlags.ACK:
                 self._respond(query, QueryFlags.ACK, b"")
             payload = self._answer(query)
@@ -164,47 +164,49 @@ class Queries:
                 self._respond(query, 0, payload)
         return not query.flags & QueryFlags.NO_BROADCAST
 
-    def _meant(self, filters: Sequence[bytes]) -> bool:
+    def _matches_filters(self, filters: Sequence[bytes]) -> bool:
         try:
-            return len(filters) <= MAX_FILTERS and all(map(self._passes, filters))
+            return len(filters) <= MAX_FILTERS and all(map(self._matches_filter, filters))
         except (CodecError, PatternError) as error:
             log.warning("ignored a query with an invalid filter: %s", error)
             return False
 
-    def _passes(self, wire: bytes) -> bool:
+    def _matches_filter(self, encoded: bytes) -> bool:
         """Return whether this node passes a filter. Raises CodecError and PatternError."""
-        kind = wire[0] if wire else None
+        kind = encoded[0] if encoded else None
         if kind == FilterKind.NODE:
-            names, _ = unpack(wire, 1)
+            names, _ = unpack(encoded, 1)
             return isinstance(names, list) and self._swim.me.name.encode() in names
         if kind == FilterKind.TAG:
-            tag, _ = decode(TagFilter, wire, 1)
+            tag, _ = decode(TagFilter, encoded, 1)
             me = self._members.get(self._swim.me.name)
             return found(tag.expr, me.member.tags.get(tag.tag, "") if me else "")
         raise CodecError(f"filter {kind} is unknown")
 
     def _respond(self, query: Query, flags: int, payload: bytes) -> None:
         response = Response(query.ltime, query.id, self._swim.me.name, flags, payload)
-        wire = encode_serf(response)
-        if len(wire) > MAX_RESPONSE:
-            log.error("the answer to %s has %d bytes, and at most %d are allowed", query.name, len(wire), MAX_RESPONSE)
+        encoded = encode_serf(response)
+        if len(encoded) > MAX_RESPONSE:
+            log.error(
+                "the answer to %s has %d bytes, and at most %d are allowed", query.name, len(encoded), MAX_RESPONSE
+            )
             return
         if query.source_node == self._swim.me.name:
             self.on_response(response)
             return
         to = Address(ip_text(query.addr), query.port)
-        self._swim.outlet.send_alone(to, [User(wire)], self._swim.nodes.get(query.source_node))
-        self._relay(query, to, wire)
+        self._swim.outlet.send_alone(to, [User(encoded)], self._swim.nodes.get(query.source_node))
+        self._relay(query, to, encoded)
 
-    def _relay(self, query: Query, to: Address, wire: bytes) -> None:
+    def _relay(self, query: Query, to: Address, encoded: bytes) -> None:
         """Send the answer through other members too, if there are enough."""
         count = min(query.relay_factor, _MAX_RELAYS)
         if not count or len(self._members) < count + 1:
             return
-        relayed = User(encode_relay(to, query.source_node, wire))
+        relayed = User(encode_relay(to, query.source_node, encoded))
         peers = self._swim.nodes.some(
             count,
-            lambda node: node is not self._swim.me and not node.gone and node.protocol_max >= _RELAY_SINCE,
+            lambda node: node is not self._swim.me and not node.gone and node.protocol_max >= _MIN_PROTOCOL_FOR_RELAY,
         )
         for peer in peers:
             self._swim.outlet.send_alone(peer.address, [relayed], peer)

@@ -1,8 +1,9 @@
-"""The state machine of a node: SWIM with serf on top. Pure: messages and the time go in, effects come out."""
+"""Combines SWIM's failure detection and the parts of serf into one node's gossip state machine.
+
+The module does no I/O. Messages and the time go in, and effects, such as packets to send, come out for `driver.py`."""
 
 from __future__ import annotations
 
-import logging
 import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
@@ -37,16 +38,14 @@ from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST, Node
 from dkronpy.cluster.gossip.swim.outlet import Broadcasts, retransmits
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-
-log = logging.getLogger(__name__)
+from dkronpy.core.values.units import DurationNs
 
 PROTOCOL: Final = (2, 5, 4)
 """Minimum, maximum and current version of serf's protocol. The current one is 4, as in Dkron."""
 MAX_EVENT: Final = 512
-"""The most bytes in an event's name and payload."""
-_MAX_QUEUE: Final = 4096
+_MAX_QUEUED_BROADCASTS: Final = 4096
 """The most waiting broadcasts of each kind."""
-_USER: Final = bytes((MessageType.USER,))
+_USER_PREFIX: Final = bytes((MessageType.USER,))
 
 
 class Clocks(msgspec.Struct, frozen=True):
@@ -58,8 +57,8 @@ class Clocks(msgspec.Struct, frozen=True):
 
 
 class Serf:
-    """One node. Call `advance` or `set_time` before any other method, and afterwards carry out the effects that `take`
-    returns. Times are in ns, on any clock that never goes back."""
+    """One node's gossip state. Call `advance` or `set_time` with the monotonic time before any other method, and
+    afterwards carry out the result of `take_effects`."""
 
     def __init__(
         self,
@@ -76,12 +75,10 @@ class Serf:
         context = Context(rng)
         self.profile = profile
         self._context = context
-        self.set_time, self.advance, self.deadline, self.take = (
-            context.set_time,
-            context.advance,
-            context.deadline,
-            context.take,
-        )
+        self.set_time = context.set_time
+        self.advance = context.advance
+        self.deadline = context.deadline
+        self.take = context.take
         self._clock = LamportClock(clocks.member)
         self._event_clock = LamportClock(clocks.event)
         self._query_clock = LamportClock(clocks.query)
@@ -111,7 +108,7 @@ class Serf:
         self._every(self.profile.reap_interval, self._reap)
         self._every(self.profile.reconnect_interval, self._reconnect)
 
-    def _every(self, interval: int, action: Callable[[], None]) -> None:
+    def _every(self, interval: DurationNs, action: Callable[[], None]) -> None:
         def act() -> None:
             action()
             self._context.after(interval, act)
@@ -150,15 +147,18 @@ class Serf:
         self._broadcast(self._events, encode_serf(event))
 
     def leave(self) -> None:
-        """Tell all members that this node is leaving. LeaveDone follows."""
+        """Announce that this node is leaving, and emit LeaveDone when that is finished."""
         self._members.leaving = True
         leave = LeaveIntent(self._clock.increment(), self._swim.me.name)
         self._members.leave_intent(leave)
         if not self._swim.others_alive():
             self._swim.leave(lambda: self._context.emit(LeaveDone()))
             return
-        gone = self._once(lambda: self._swim.leave(self._once(self._left)))
-        self._intents.add(encode_serf(leave), done=gone)
+        # Serf's leave intent is broadcast first, and SWIM's own leave message after it.
+        on_intent_sent = self._with_broadcast_timeout(
+            lambda: self._swim.leave(self._with_broadcast_timeout(self._finish_leaving))
+        )
+        self._intents.add(encode_serf(leave), done=on_intent_sent)
         self._swim.outlet.wake()
 
     def stop(self) -> None:
@@ -171,9 +171,9 @@ class Serf:
         if self._members.leave_intent(leave):
             self._broadcast(self._intents, encode_serf(leave))
 
-    def _once(self, action: Callable[[], None]) -> Callable[[], None]:
-        """Return a callback that runs `action`. If it isn't called, `action` runs after the broadcast timeout. It runs
-        from a timer in any case, because it may change the queue that is being sent."""
+    def _with_broadcast_timeout(self, action: Callable[[], None]) -> Callable[[], None]:
+        """Schedule `action` for the broadcast timeout, and return a callback that runs it earlier. Even then it runs
+        from a timer, because it may change the queue that is being sent."""
         timer = self._context.after(self.profile.broadcast_timeout, action)
 
         def early() -> None:
@@ -183,7 +183,7 @@ class Serf:
 
         return early
 
-    def _left(self) -> None:
+    def _finish_leaving(self) -> None:
         self._context.after(self.profile.leave_delay, lambda: self._context.emit(LeaveDone()))
 
     # ---- input from other nodes. All of these raise CodecError if it is invalid
@@ -217,7 +217,7 @@ class Serf:
     def _reap(self) -> None:
         self._members.reap()
         for queue in (self._intents, self._events, self.queries.broadcasts):
-            queue.prune(_MAX_QUEUE)
+            queue.prune(_MAX_QUEUED_BROADCASTS)
 
     def _reconnect(self) -> None:
         """Try to reach a failed member. All nodes together try each one about once per interval."""
@@ -269,9 +269,9 @@ class Serf:
         broadcasts: list[bytes] = []
         transmits = retransmits(self.profile.retransmit_mult, len(self._members))
         for queue in (self._intents, self.queries.broadcasts, self._events):
-            taken = queue.take(limit, overhead + len(_USER), transmits)
-            limit -= sum(len(body) + overhead + len(_USER) for body in taken)
-            broadcasts += (_USER + body for body in taken)
+            taken = queue.take(limit, overhead + len(_USER_PREFIX), transmits)
+            limit -= sum(len(body) + overhead + len(_USER_PREFIX) for body in taken)
+            broadcasts += (_USER_PREFIX + body for body in taken)
         return broadcasts
 
     def has_broadcasts(self) -> bool:
@@ -299,8 +299,8 @@ class Serf:
         return encode_serf(
             SerfState(
                 self._clock.time,
-                {known.member.name: known.ltime for known in self._members},
-                tuple(known.member.name for known in self._members.of(MemberStatus.LEFT)),
+                {entry.member.name: entry.ltime for entry in self._members},
+                tuple(entry.member.name for entry in self._members.of(MemberStatus.LEFT)),
                 self._event_clock.time,
                 tuple(PastEvents(ltime, events) for ltime, events in self._recent),
                 self._query_clock.time,
@@ -315,7 +315,7 @@ class Serf:
             (self._event_clock, remote.event_ltime),
             (self._query_clock, remote.query_ltime),
         ):
-            clock.witness(time - 1)
+            clock.witness(time - 1)  # A clock's value is the time of its next event, which has not happened yet.
         for name in remote.left_members:  # the time isn't sent, but it was after the member joined
             self._members.leave_intent(LeaveIntent(remote.status_ltimes.get(name, 0) + 1, name))
         for name, ltime in remote.status_ltimes.items():
@@ -333,7 +333,7 @@ class Serf:
     def stats(self) -> dict[str, str]:
         """Return serf's statistics, all as text."""
         members = self._members
-        figures = {
+        statistics = {
             "members": len(members),
             "failed": members.count(MemberStatus.FAILED),
             "left": members.count(MemberStatus.LEFT),
@@ -347,4 +347,4 @@ class Serf:
             "coordinate_resets": self._coordinate.resets,
         }
         encrypted = "true" if self._keyring is not None else "false"
-        return {name: str(value) for name, value in figures.items()} | {"encrypted": encrypted}
+        return {name: str(value) for name, value in statistics.items()} | {"encrypted": encrypted}

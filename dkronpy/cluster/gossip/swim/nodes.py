@@ -1,4 +1,4 @@
-"""The known nodes and their protocol versions."""
+"""Keeps SWIM's table of known nodes, and checks that their protocol versions are compatible."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ from typing import Final
 from dkronpy.cluster.gossip.codec.messages import Address, Alive, NodeState, PushPullNode
 from dkronpy.cluster.gossip.codec.msgpack import CodecError
 from dkronpy.cluster.gossip.context import Timer
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- The nodes that this node knows, including itself, and the order in which it probes them.
 
 MAX_META: Final = 512
-"""The most bytes of metadata that the delegate may add to a node."""
+"""The size limit of a node's metadata, in which serf stores the node's tags."""
 VERSIONS: Final = 6
 _NO_VERSIONS: Final = bytes(VERSIONS)
 
@@ -23,11 +24,11 @@ _NO_VERSIONS: Final = bytes(VERSIONS)
 class Suspicion:
     """The suspicion that a node has failed, and the nodes that suspect it."""
 
-    since: int
+    since: TimeNs
     expected: int
-    """The number of confirmations that shortens the timeout to `least`."""
-    least: int
-    most: int
+    """The number of confirmations that shortens the timeout to `min_timeout`."""
+    least: DurationNs
+    most: DurationNs
     by: set[str]
     timer: Timer
 
@@ -47,7 +48,8 @@ class Move:
 
 @dataclass(eq=False, slots=True)
 class Node:
-    """A node as this node knows it. For `versions` see Alive.vsn."""
+    """The local view of one node. `versions` has the form of `Alive.vsn`. A node increments its `incarnation` to
+    override older reports about itself."""
 
     name: str
     address: Address
@@ -55,8 +57,7 @@ class Node:
     versions: bytes = _NO_VERSIONS
     incarnation: int = 0
     state: NodeState = NodeState.DEAD
-    changed: int = 0
-    """When its state last changed."""
+    changed: TimeNs = 0
     suspicion: Suspicion | None = field(default=None, repr=False)
     move: Move | None = field(default=None, repr=False)
 
@@ -94,9 +95,9 @@ class Nodes:
     def add(self, node: Node) -> None:
         """Add a node at a random position, so that not all nodes probe a new one last."""
         self._by_name[node.name] = node
-        place = self._rng.randrange(len(self._order) + 1)
+        index = self._rng.randrange(len(self._order) + 1)
         self._order.append(node)
-        self._order[place], self._order[-1] = self._order[-1], self._order[place]
+        self._order[index], self._order[-1] = self._order[-1], self._order[index]
 
     def some(self, count: int, accept: Callable[[Node], bool]) -> list[Node]:
         """Return up to `count` random nodes that `accept` allows. May miss a few if most are rejected."""
@@ -131,7 +132,7 @@ class Nodes:
 MEMBERLIST: Final = (1, 5, 2)
 """Minimum, maximum and current version. The current one is 2, as in every memberlist, so older ones can take part."""
 
-_PROTOCOLS: Final = {"memberlist": 0, "serf": 3}
+_VERSION_OFFSETS: Final = {"memberlist": 0, "serf": 3}
 """The position of each protocol's three numbers."""
 
 
@@ -142,12 +143,12 @@ def check_versions(remote: Iterable[PushPullNode], local: Iterable[Node]) -> Non
     for node in local:
         if node.state is NodeState.ALIVE and any(node.versions):
             current.setdefault(node.name, node.versions)
-    for protocol, at in _PROTOCOLS.items():
-        least = max((versions[at] for versions in current.values()), default=0)
-        greatest = min((versions[at + 1] for versions in current.values()), default=255)
+    for protocol, offset in _VERSION_OFFSETS.items():
+        least = max((versions[offset] for versions in current.values()), default=0)
+        greatest = min((versions[offset + 1] for versions in current.values()), default=255)
         for name, versions in current.items():
-            if not least <= versions[at + 2] <= greatest:
+            if not least <= versions[offset + 2] <= greatest:
                 raise CodecError(
-                    f"{name} uses version {versions[at + 2]} of {protocol}'s protocol, "
+                    f"{name} uses version {versions[offset + 2]} of {protocol}'s protocol, "
                     f"but all nodes support only {least} to {greatest}"
                 )

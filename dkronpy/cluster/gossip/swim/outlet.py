@@ -1,9 +1,10 @@
-"""Sends messages and broadcasts."""
+"""Sends SWIM's packets, and spreads broadcasts by adding them to other packets and in rounds of gossip."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final, Protocol
 
 from dkronpy.cluster.gossip.codec.framing import COMPOUND_HEAD, COMPOUND_PART, CRC_HEAD, MAX_PARTS, OVERHEAD
@@ -11,11 +12,12 @@ from dkronpy.cluster.gossip.codec.messages import Address, Message, NodeState, e
 from dkronpy.cluster.gossip.context import Context, SendPacket, Timer
 from dkronpy.cluster.gossip.profile import Profile
 from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
+from dkronpy.core.values.units import DurationNs
 
 # ---- Timeouts and counts that depend on the size of the cluster.
 
-_PUSH_PULL_THRESHOLD: Final = 32
-"""With more nodes than this, push/pulls become less frequent."""
+_PUSH_PULL_SCALING_NODES: Final = 32
+"""With more nodes than this, push/pulls (exchanges of the full state) become less frequent."""
 
 
 def retransmits(mult: int, nodes: int) -> int:
@@ -30,32 +32,32 @@ def suspicion_timeout(mult: int, nodes: int, interval: int) -> int:
 
 def push_pull_interval(interval: int, nodes: int) -> int:
     """Return the time between push/pulls: one more `interval` each time the cluster doubles beyond 32 nodes."""
-    if nodes <= _PUSH_PULL_THRESHOLD:
+    if nodes <= _PUSH_PULL_SCALING_NODES:
         return interval
-    return interval * (math.ceil(math.log2(nodes) - math.log2(_PUSH_PULL_THRESHOLD)) + 1)
+    return interval * (math.ceil(math.log2(nodes) - math.log2(_PUSH_PULL_SCALING_NODES)) + 1)
 
 
-def suspicion_left(confirmations: int, expected: int, elapsed: int, least: int, most: int) -> int:
-    """Return how long a suspected node still has to refute (Lifeguard). The timeout falls from `most` without
-    confirmations to `least` with all expected ones, quickly at first. `expected` must be at least 1."""
+def suspicion_left(
+    confirmations: int, expected: int, elapsed: DurationNs, minimum: DurationNs, maximum: DurationNs
+) -> DurationNs:
+    """Return how long a suspected node still has to refute (Lifeguard). The timeout falls from `maximum` without
+    confirmations to `minimum` with all expected ones, quickly at first. `expected` must be at least 1."""
     share = math.log(confirmations + 1) / math.log(expected + 1)
-    return max(least, int(most - share * (most - least))) - elapsed
+    return max(minimum, int(maximum - share * (maximum - minimum))) - elapsed
 
 
 # ---- A queue of broadcasts. Each one is sent several times, and those sent least often come first.
 
-_TOO_SMALL: Final = 32
+_MIN_USEFUL_BYTES: Final = 32
 """With fewer bytes left, a message is so unlikely to fit that searching isn't worth it."""
 
 
+@dataclass(eq=False, slots=True)
 class _Broadcast:
-    __slots__ = ("done", "message", "name", "sent")
-
-    def __init__(self, message: bytes, name: str, done: Callable[[], None] | None) -> None:
-        self.message = message
-        self.name = name
-        self.done = done
-        self.sent = 0
+    message: bytes
+    name: str
+    done: Callable[[], None] | None
+    sent: int = 0
 
     def finish(self) -> None:
         if self.done is not None:
@@ -63,7 +65,7 @@ class _Broadcast:
 
 
 class Broadcasts:
-    """Messages for all nodes."""
+    """A queue of messages that have to reach all nodes."""
 
     def __init__(self) -> None:
         self._tiers: list[dict[_Broadcast, None]] = []
@@ -93,14 +95,14 @@ class Broadcasts:
             return []
         taken: list[_Broadcast] = []
         for tier in self._tiers:
-            if limit - overhead < _TOO_SMALL:
+            if limit - overhead < _MIN_USEFUL_BYTES:
                 break
             for broadcast in reversed(tier):
                 size = len(broadcast.message) + overhead
                 if size <= limit:
                     limit -= size
                     taken.append(broadcast)
-                    if limit - overhead < _TOO_SMALL:
+                    if limit - overhead < _MIN_USEFUL_BYTES:
                         break
         for broadcast in taken:
             self._remove(broadcast)
@@ -138,12 +140,11 @@ class Broadcasts:
 
 # ---- Sends messages. Waiting broadcasts fill up the datagrams, and gossip rounds send the rest.
 
-_CRC_SINCE: Final = 5
-"""The first memberlist protocol with checksums."""
+_MIN_PROTOCOL_FOR_CRC: Final = 5
 
 
 class BroadcastSource(Protocol):
-    """Another source of broadcasts: the delegate."""
+    """The layer above SWIM, serf, whose broadcasts share SWIM's packets."""
 
     def take_broadcasts(self, limit: int, overhead: int) -> list[bytes]:
         """Return messages that fit into `limit` bytes, with `overhead` bytes for each."""
@@ -180,7 +181,6 @@ class Outlet:
         self._emit(to, (first, *broadcasts), node)
 
     def send_alone(self, to: Address, messages: list[Message], node: Node | None = None) -> None:
-        """Send these messages without broadcasts."""
         self._emit(to, tuple(map(encode_message, messages)), node)
 
     def broadcast(self, message: Message, name: str, done: Callable[[], None] | None = None) -> None:
@@ -220,5 +220,5 @@ class Outlet:
         return (broadcasts + self._delegate.take_broadcasts(limit, COMPOUND_PART))[:count]
 
     def _emit(self, to: Address, messages: tuple[bytes, ...], node: Node | None) -> None:
-        crc = node is not None and node.protocol_max >= _CRC_SINCE
+        crc = node is not None and node.protocol_max >= _MIN_PROTOCOL_FOR_CRC
         self._context.emit(SendPacket(to, messages, crc))

@@ -1,4 +1,4 @@
-"""Detects failed nodes."""
+"""Probes the other nodes in turn to detect failures, and answers their probes, as the SWIM protocol prescribes."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from dkronpy.cluster.gossip.context import Context, StreamPing, Timer
 from dkronpy.cluster.gossip.profile import Profile
 from dkronpy.cluster.gossip.swim.nodes import Node, Nodes
 from dkronpy.cluster.gossip.swim.outlet import Outlet
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 log = logging.getLogger(__name__)
 
@@ -40,27 +41,26 @@ class Awareness:
         """Change the score. A positive `delta` means less healthy."""
         self.score = min(max(self.score + delta, 0), self._limit - 1)
 
-    def scaled(self, time: int) -> int:
+    def scaled(self, time: DurationNs) -> DurationNs:
         """Extend a time according to the score."""
         return time * (self.score + 1)
 
 
 # ---- Probes one node after the other, with a ping, then through other nodes and over TCP. Also answers such pings.
 
-_STREAM_PING_SINCE: Final = 3
-_NACK_SINCE: Final = 4
-"""The first memberlist protocols with these messages."""
-_MAX_RELAYED: Final = 1024
+_MIN_PROTOCOL_FOR_TCP_PING: Final = 3
+_MIN_PROTOCOL_FOR_NACK: Final = 4
+_MAX_RELAYED_PINGS: Final = 1024
 """The most unanswered pings on behalf of other nodes."""
-_SEQUENCE: Final = 1 << 32
+_SEQUENCE_MODULUS: Final = 1 << 32
 
 
 @dataclass(eq=False, slots=True)
 class _Probe:
     node: Node
     ping: Ping
-    sent: int
-    interval: int
+    sent: TimeNs
+    interval: DurationNs
     """The time for any answer to arrive."""
     timer: Timer
     nacks_expected: int = 0
@@ -72,14 +72,14 @@ class _Probe:
 class _Relayed:
     """A ping on behalf of another node, which gets the result."""
 
-    asked: IndirectPing
+    request: IndirectPing
     to: Address
     timer: Timer
 
 
 class Prober:
-    """Finds out which nodes answer. Calls `suspect` with a node that doesn't. Calls `answered` with a node that answers
-    directly, the round trip (ns), and the delegate's payload of the answer."""
+    """Calls `suspect` with each node that fails a probe. Calls `on_answer` with each node that answers in time, the
+    round-trip time, and the answer's payload."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Prober:
         me: Node,
         *,
         suspect: Callable[[Node], None],
-        answered: Callable[[Node, int, bytes], None],
+        answered: Callable[[Node, DurationNs, bytes], None],
         payload: Callable[[], bytes],
     ) -> None:
         self._context = context
@@ -101,30 +101,30 @@ class Prober:
         self._awareness = awareness
         self._me = me
         self._suspect = suspect
-        self._answered = answered
+        self._on_answer = answered
         self._payload = payload
         self._probe: _Probe | None = None
         self._relayed: dict[int, _Relayed] = {}
         self._checks: dict[int, Callable[[], None]] = {}
         """Callbacks for answers, by sequence number."""
-        self._sequence = context.rng.randrange(_SEQUENCE)  # makes answers hard to forge
+        self._sequence = context.rng.randrange(_SEQUENCE_MODULUS)  # makes answers hard to forge
 
     def start(self) -> None:
         """Start to probe, after a random delay."""
-        self._context.after(self._context.rng.randrange(self._profile.probe_interval), self._next)
+        self._context.after(self._context.rng.randrange(self._profile.probe_interval), self._probe_next)
 
-    # ---- asking
+    # ---- this node's probes
 
-    def _next(self) -> None:
+    def _probe_next(self) -> None:
         node = self._nodes.next(
             lambda node: node is not self._me and not node.gone,
             lambda node: not node.gone or self._context.now - node.changed <= self._profile.gossip_to_the_dead,
         )
         if node is None:
-            self._context.after(self._profile.probe_interval, self._next)
+            self._context.after(self._profile.probe_interval, self._probe_next)
             return
-        ping = self._ping(node)
-        timer = self._context.after(self._profile.probe_timeout, self._ask_others)
+        ping = self._make_ping(node.name)
+        timer = self._context.after(self._profile.probe_timeout, self._probe_indirectly)
         interval = self._awareness.scaled(self._profile.probe_interval)
         self._probe = _Probe(node, ping, self._context.now, interval, timer)
         if node.state is NodeState.ALIVE:
@@ -133,30 +133,30 @@ class Prober:
             suspicion = Suspect(node.incarnation, node.name, self._me.name)
             self._outlet.send_alone(node.address, [ping, suspicion], node)
 
-    def check(self, node: Node, checked: Callable[..., None]) -> None:
-        """Ping a node over UDP and TCP outside the regular rounds. Calls `checked` once, with the result."""
-        ping = self._ping(node)
+    def check(self, node: Node, on_result: Callable[..., None]) -> None:
+        """Ping a node over UDP and TCP outside the regular rounds. Calls `on_result` once, with the result."""
+        ping = self._make_ping(node.name)
         interval = self._profile.probe_interval
 
-        def done(*, there: bool) -> None:
+        def done(*, is_reachable: bool) -> None:
             del self._checks[ping.seq_no]
             timer.cancel()
-            checked(there=there)
+            on_result(is_reachable=is_reachable)
 
-        timer = self._context.after(interval, lambda: done(there=False))
-        self._checks[ping.seq_no] = lambda: done(there=True)
+        timer = self._context.after(interval, lambda: done(is_reachable=False))
+        self._checks[ping.seq_no] = lambda: done(is_reachable=True)
         self._outlet.send(node.address, ping, node)
         self._context.emit(StreamPing(node.address, ping, self._context.now + interval))
 
-    def _ping(self, node: Node) -> Ping:
+    def _make_ping(self, target: str) -> Ping:
         me = self._me
-        return Ping(self._sequence_number(), node.name, ip_bytes(me.address.host), me.address.port, me.name)
+        return Ping(self._sequence_number(), target, ip_bytes(me.address.host), me.address.port, me.name)
 
     def _sequence_number(self) -> int:
-        self._sequence = (self._sequence + 1) % _SEQUENCE
+        self._sequence = (self._sequence + 1) % _SEQUENCE_MODULUS
         return self._sequence
 
-    def _ask_others(self) -> None:
+    def _probe_indirectly(self) -> None:
         probe = self._probe
         assert probe is not None
         node = probe.node
@@ -165,7 +165,7 @@ class Prober:
             lambda peer: peer is not self._me and peer is not node and peer.state is NodeState.ALIVE,
         )
         for peer in peers:
-            nack = peer.protocol_max >= _NACK_SINCE
+            nack = peer.protocol_max >= _MIN_PROTOCOL_FOR_NACK
             probe.nacks_expected += nack
             message = IndirectPing(
                 probe.ping.seq_no,
@@ -181,11 +181,11 @@ class Prober:
         # A late timer means that this node is overloaded or was suspended. Others may be, too, so they get more time.
         late = self._context.now - probe.sent - self._profile.probe_timeout
         deadline = probe.sent + probe.interval + late + min(late, probe.interval)
-        if node.protocol_max >= _STREAM_PING_SINCE:
+        if node.protocol_max >= _MIN_PROTOCOL_FOR_TCP_PING:
             self._context.emit(StreamPing(node.address, probe.ping, deadline))
-        probe.timer = self._context.after(deadline - self._context.now, self._give_up)
+        probe.timer = self._context.after(deadline - self._context.now, self._on_probe_timeout)
 
-    def _give_up(self) -> None:
+    def _on_probe_timeout(self) -> None:
         probe = self._probe
         assert probe is not None
         self._finish(probe)
@@ -193,6 +193,7 @@ class Prober:
             log.warning("%s answers over TCP but not over UDP: does a firewall block UDP?", probe.node.name)
             self._awareness.change(-1)
             return
+        # Helpers that send not even a Nack suggest that this node's own network is at fault.
         missing = probe.nacks_expected - probe.nacks
         self._awareness.change(max(missing, 0) if probe.nacks_expected else 1)
         if self._nodes.get(probe.node.name) is probe.node:
@@ -201,7 +202,7 @@ class Prober:
     def _finish(self, probe: _Probe) -> None:
         probe.timer.cancel()
         self._probe = None
-        self._context.after(max(0, probe.sent + self._profile.probe_interval - self._context.now), self._next)
+        self._context.after(max(0, probe.sent + self._profile.probe_interval - self._context.now), self._probe_next)
 
     # ---- answers to this node's pings
 
@@ -213,15 +214,15 @@ class Prober:
             self._finish(probe)
             self._awareness.change(-1)
             if round_trip <= self._profile.probe_timeout:
-                self._answered(probe.node, round_trip, ack.payload)
+                self._on_answer(probe.node, round_trip, ack.payload)
             return
-        if (seen := self._checks.get(ack.seq_no)) is not None:
-            seen()
+        if (callback := self._checks.get(ack.seq_no)) is not None:
+            callback()
             return
         relayed = self._relayed.pop(ack.seq_no, None)
         if relayed is not None:
             relayed.timer.cancel()
-            self._outlet.send(relayed.to, Ack(relayed.asked.seq_no))
+            self._outlet.send(relayed.to, Ack(relayed.request.seq_no))
 
     def on_nack(self, nack: Nack) -> None:
         """Note that a helping node is reachable, but got no answer from the probed node either."""
@@ -232,8 +233,8 @@ class Prober:
         """Note an answer over TCP. An answer over UDP may still arrive."""
         if self._probe is not None and seq_no == self._probe.ping.seq_no:
             self._probe.answered_by_stream = True
-        elif (seen := self._checks.get(seq_no)) is not None:
-            seen()
+        elif (callback := self._checks.get(seq_no)) is not None:
+            callback()
 
     # ---- pings of other nodes
 
@@ -242,28 +243,31 @@ class Prober:
         if ping.node not in ("", self._me.name):
             log.debug("a ping from %s is for %s", sender, ping.node)
             return
-        self._outlet.send(_source(ping, sender), Ack(ping.seq_no, self._payload()), self._nodes.get(ping.source_node))
+        self._outlet.send(
+            _reply_address(ping, sender), Ack(ping.seq_no, self._payload()), self._nodes.get(ping.source_node)
+        )
 
-    def on_indirect_ping(self, asked: IndirectPing, sender: Address) -> None:
+    def on_indirect_ping(self, request: IndirectPing, sender: Address) -> None:
         """Ping another node on behalf of the sender."""
-        if len(self._relayed) >= _MAX_RELAYED:
+        if len(self._relayed) >= _MAX_RELAYED_PINGS:
             log.warning("ignored an indirect ping from %s: there are too many", sender)
             return
-        target, asker = Address(ip_text(asked.target), asked.port or self._me.address.port), _source(asked, sender)
-        ping = Ping(
-            self._sequence_number(), asked.node, ip_bytes(self._me.address.host), self._me.address.port, self._me.name
+        target, asker = (
+            Address(ip_text(request.target), request.port or self._me.address.port),
+            _reply_address(request, sender),
         )
-        timer = self._context.after(self._profile.probe_timeout, lambda: self._unanswered(ping.seq_no))
-        self._relayed[ping.seq_no] = _Relayed(asked, asker, timer)
-        self._outlet.send(target, ping, self._nodes.get(asked.node))
+        ping = self._make_ping(request.node)
+        timer = self._context.after(self._profile.probe_timeout, lambda: self._on_relay_timeout(ping.seq_no))
+        self._relayed[ping.seq_no] = _Relayed(request, asker, timer)
+        self._outlet.send(target, ping, self._nodes.get(request.node))
 
-    def _unanswered(self, seq_no: int) -> None:
+    def _on_relay_timeout(self, seq_no: int) -> None:
         relayed = self._relayed.pop(seq_no)
-        if relayed.asked.nack:
-            self._outlet.send(relayed.to, Nack(relayed.asked.seq_no))
+        if relayed.request.nack:
+            self._outlet.send(relayed.to, Nack(relayed.request.seq_no))
 
 
-def _source(ping: Ping | IndirectPing, sender: Address) -> Address:
+def _reply_address(ping: Ping | IndirectPing, sender: Address) -> Address:
     """Return the address for the answer: the one in the message, or else the sender's."""
     if ping.source_addr and ping.source_port:
         return Address(ip_text(ping.source_addr), ping.source_port)

@@ -1,4 +1,8 @@
-"""The membership protocol: handles what other nodes report, and reports this node's own findings."""
+"""Runs the SWIM membership protocol: applies other nodes' reports that a node is alive, suspect or dead, and adds its
+own.
+
+Each report carries the node's incarnation, a counter that the node increments to refute older reports about itself. A
+push/pull is an exchange of the full state between two nodes."""
 
 from __future__ import annotations
 
@@ -37,10 +41,11 @@ from dkronpy.cluster.gossip.swim.outlet import (
     suspicion_timeout,
 )
 from dkronpy.cluster.gossip.swim.probing import Awareness, Prober
+from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
 
-_LAST_INCARNATION: Final = (1 << 32) - 1
+_MAX_INCARNATION: Final = (1 << 32) - 1
 _STATES: Final = frozenset(NodeState)
 
 
@@ -48,24 +53,19 @@ class Delegate(BroadcastSource, Protocol):
     """The layer on top of SWIM. It learns about nodes, and adds its own data to messages."""
 
     def joined(self, node: Node) -> None:
-        """A node has joined or rejoined."""
-        ...
+        """Handle a node that has joined or rejoined."""
 
     def left(self, node: Node) -> None:
-        """A node has died or left."""
-        ...
+        """Handle a node that has died or left."""
 
     def updated(self, node: Node) -> None:
-        """A node has changed its metadata or address."""
-        ...
+        """Handle a change of a node's metadata or address."""
 
     def conflict(self, node: Node, address: Address) -> None:
-        """A node at another address uses the same name."""
-        ...
+        """Handle a second node, at `address`, that uses the same name."""
 
-    def answered(self, node: Node, round_trip: int, payload: bytes) -> None:
-        """A node answered a ping after `round_trip` ns, with its `ack_payload`."""
-        ...
+    def answered(self, node: Node, round_trip: DurationNs, payload: bytes) -> None:
+        """Handle a node's answer to a ping, which carries that node's `ack_payload`."""
 
     def ack_payload(self) -> bytes:
         """Return the payload for answers to pings."""
@@ -73,7 +73,6 @@ class Delegate(BroadcastSource, Protocol):
 
     def receive(self, body: bytes) -> None:
         """Handle a message of this layer. Raises CodecError."""
-        ...
 
     def local_state(self) -> bytes:
         """Return the state to add to a push/pull."""
@@ -81,7 +80,6 @@ class Delegate(BroadcastSource, Protocol):
 
     def merge_state(self, state: bytes) -> None:
         """Merge the other side's state. Raises CodecError."""
-        ...
 
 
 class Swim:
@@ -113,12 +111,12 @@ class Swim:
             self.outlet,
             self.awareness,
             self.me,
-            suspect=lambda node: self._suspect(Suspect(node.incarnation, node.name, name)),
+            suspect=lambda node: self._handle_suspect(Suspect(node.incarnation, node.name, name)),
             answered=delegate.answered,
             payload=delegate.ack_payload,
         )
         self._leaving = False
-        self._elsewhere: Address | None = None
+        self._other_own_address: Address | None = None
         """Another address under which this node was reported."""
 
     def start(self) -> None:
@@ -130,7 +128,7 @@ class Swim:
         self._context.after(self._context.rng.randrange(self._profile.push_pull_interval), self._push_pull)
 
     def set_meta(self, meta: bytes) -> None:
-        """Change this node's metadata, at most MAX_META bytes, and tell the others."""
+        """Change this node's metadata, at most MAX_META_BYTES, and tell the others."""
         self.me.meta = meta
         self.announce()
         self._delegate.updated(self.me)
@@ -147,8 +145,8 @@ class Swim:
             done()
 
     def stop(self) -> None:
-        """Tell the others that this node is dead. As the message names no sender, they take it for failed, not for
-        left. Each of them gets it at once, because the process may end before the next round of gossip."""
+        """Announce that this node is dead. The message names no sender, so the others record a failure, not a leave. It
+        is sent to each node directly, because the process may end before the next round of gossip."""
         self._leaving = True
         dead = Dead(self.me.incarnation, self.me.name, "")
         self.outlet.broadcast(dead, self.me.name)
@@ -166,7 +164,7 @@ class Swim:
         """Handle a message from a datagram. Raises CodecError if it is invalid."""
         match message:  # the most frequent first
             case Alive():
-                self._alive(message, self._checked(message))
+                self._handle_alive(message, self._validate_alive(message))
             case User():
                 self._delegate.receive(message.body)
             case Ping():
@@ -178,9 +176,9 @@ class Swim:
             case Nack():
                 self._prober.on_nack(message)
             case Suspect():
-                self._suspect(message)
+                self._handle_suspect(message)
             case Dead():
-                self._dead(message)
+                self._handle_dead(message)
 
     def on_stream_ack(self, seq_no: int) -> None:
         """Handle an answer to a ping over TCP."""
@@ -212,16 +210,16 @@ class Swim:
             if node.state not in _STATES:
                 raise CodecError(f"{node.name} is in the unknown state {node.state}")
             alive = Alive(node.incarnation, node.name, node.addr, node.port, node.meta, node.vsn)
-            received.append((node, alive, self._checked(alive)))
+            received.append((node, alive, self._validate_alive(alive)))
         check_versions(remote.nodes, self.nodes)
         for node, alive, address in received:
             match node.state:
                 case NodeState.ALIVE:
-                    self._alive(alive, address)
+                    self._handle_alive(alive, address)
                 case NodeState.LEFT:
-                    self._dead(Dead(node.incarnation, node.name, node.name))
+                    self._handle_dead(Dead(node.incarnation, node.name, node.name))
                 case _:  # a dead node, too, gets a chance to refute
-                    self._suspect(Suspect(node.incarnation, node.name, self.me.name))
+                    self._handle_suspect(Suspect(node.incarnation, node.name, self.me.name))
         if remote.user_state:
             self._delegate.merge_state(remote.user_state)
 
@@ -233,7 +231,7 @@ class Swim:
 
     # ---- nodes
 
-    def _checked(self, alive: Alive) -> Address:
+    def _validate_alive(self, alive: Alive) -> Address:
         """Check a message, and return the node's address. Raises CodecError."""
         if not alive.node:
             raise CodecError("a node has no name")
@@ -247,9 +245,9 @@ class Swim:
                 raise CodecError(f"{alive.node} supports the impossible versions {least} to {greatest}")
         return Address(ip_text(alive.addr), alive.port or self.me.address.port)
 
-    def _alive(self, alive: Alive, address: Address) -> None:
+    def _handle_alive(self, alive: Alive, address: Address) -> None:
         if alive.node == self.me.name:
-            self._alive_self(alive, address)
+            self._handle_own_alive(alive, address)
             return
         node = self.nodes.get(alive.node)
         if node is None:
@@ -269,13 +267,13 @@ class Swim:
             log.info("%s moved from %s to %s", node.name, node.address, address)
         self._clear_suspicion(node)
         self.outlet.broadcast(alive, node.name)
-        was, before = node.state, (node.meta, node.address)
+        previous_state, before = node.state, (node.meta, node.address)
         if alive.vsn:
             node.versions = alive.vsn[:VERSIONS]
         node.incarnation, node.meta, node.address = alive.incarnation, alive.meta, address
-        if was is not NodeState.ALIVE:
+        if previous_state is not NodeState.ALIVE:
             node.state, node.changed = NodeState.ALIVE, self._context.now
-        if fresh or was in (NodeState.DEAD, NodeState.LEFT):
+        if fresh or previous_state in (NodeState.DEAD, NodeState.LEFT):
             self._delegate.joined(node)
         elif before != (node.meta, node.address):
             self._delegate.updated(node)
@@ -295,27 +293,29 @@ class Swim:
             return
         node.move = move
 
-        def checked(*, there: bool) -> None:
+        def on_result(*, is_reachable: bool) -> None:
             move, node.move = node.move, None
             if move is None or self.nodes.get(node.name) is not node or node.address == move.to:
                 return
-            if not there:  # must be newer than all messages about the old address
-                newer = max(move.alive.incarnation, min(node.incarnation + 1, _LAST_INCARNATION))
+            if not is_reachable:  # must be newer than all messages about the old address
+                newer = max(move.alive.incarnation, min(node.incarnation + 1, _MAX_INCARNATION))
                 self._accept_alive(node, msgspec.structs.replace(move.alive, incarnation=newer), move.to)
             elif move.alive.incarnation > node.incarnation:
                 self._delegate.conflict(node, move.to)
 
-        self._prober.check(node, checked)
+        self._prober.check(node, on_result)
 
-    def _alive_self(self, alive: Alive, address: Address) -> None:
+    def _handle_own_alive(self, alive: Alive, address: Address) -> None:
         me = self.me
         if self._leaving:
             return
         if alive.incarnation < me.incarnation:
             return
         if address != me.address:
-            if address != self._elsewhere:  # probably this node itself before its restart: announce a newer incarnation
-                self._elsewhere, me.incarnation = address, alive.incarnation
+            if (
+                address != self._other_own_address
+            ):  # probably this node itself before its restart: announce a newer incarnation
+                self._other_own_address, me.incarnation = address, alive.incarnation
                 self.announce()
             self._delegate.conflict(me, address)
             return
@@ -323,7 +323,7 @@ class Swim:
         if alive.incarnation > me.incarnation or not same:  # a message from before the restart
             self._refute(alive.incarnation)
 
-    def _suspect(self, suspect: Suspect) -> None:
+    def _handle_suspect(self, suspect: Suspect) -> None:
         node = self.nodes.get(suspect.node)
         if node is None or suspect.incarnation < node.incarnation:
             return
@@ -339,24 +339,24 @@ class Swim:
             node.state, node.changed = NodeState.SUSPECT, self._context.now
             self._start_suspicion(node, suspect.from_)
 
-    def _start_suspicion(self, node: Node, by: str) -> None:
-        """Give the node time to refute: `most`, or `least` if there are too few nodes to confirm the suspicion."""
+    def _start_suspicion(self, node: Node, accuser: str) -> None:
+        """Start the time in which the node may refute. It is the minimum if there are too few nodes to confirm."""
         count = len(self.nodes)
         expected = self._profile.suspicion_mult - 2
         if count - 2 < expected:  # not counting this node and the suspected one
             expected = 0
-        least = suspicion_timeout(self._profile.suspicion_mult, count, self._profile.probe_interval)
-        most = self._profile.suspicion_max_mult * least
-        timer = self._context.after(most if expected else least, lambda: self._not_refuted(node))
-        node.suspicion = Suspicion(self._context.now, expected, least, most, {by}, timer)
-        log.info("%s suspects %s", by, node.name)
+        min_timeout = suspicion_timeout(self._profile.suspicion_mult, count, self._profile.probe_interval)
+        max_timeout = self._profile.suspicion_max_mult * min_timeout
+        timer = self._context.after(max_timeout if expected else min_timeout, lambda: self._declare_dead(node))
+        node.suspicion = Suspicion(self._context.now, expected, min_timeout, max_timeout, {accuser}, timer)
+        log.info("%s suspects %s", accuser, node.name)
 
     def _confirm(self, node: Node, suspicion: Suspicion, suspect: Suspect) -> None:
         if suspicion.confirmations >= suspicion.expected or suspect.from_ in suspicion.by:
             return
         suspicion.by.add(suspect.from_)
         self.outlet.broadcast(suspect, node.name)
-        left = suspicion_left(
+        remaining = suspicion_left(
             suspicion.confirmations,
             suspicion.expected,
             self._context.now - suspicion.since,
@@ -364,17 +364,17 @@ class Swim:
             suspicion.most,
         )
         suspicion.timer.cancel()
-        suspicion.timer = self._context.after(max(left, 0), lambda: self._not_refuted(node))
+        suspicion.timer = self._context.after(max(remaining, 0), lambda: self._declare_dead(node))
 
-    def _not_refuted(self, node: Node) -> None:
-        self._dead(Dead(node.incarnation, node.name, self.me.name))
+    def _declare_dead(self, node: Node) -> None:
+        self._handle_dead(Dead(node.incarnation, node.name, self.me.name))
 
     def _clear_suspicion(self, node: Node) -> None:
         if node.suspicion is not None:
             node.suspicion.timer.cancel()
             node.suspicion = None
 
-    def _dead(self, dead: Dead) -> None:
+    def _handle_dead(self, dead: Dead) -> None:
         node = self.nodes.get(dead.node)
         if node is None or dead.incarnation < node.incarnation:
             return
@@ -399,12 +399,12 @@ class Swim:
         self.announce()
 
     def announce(self) -> None:
-        """Announce that this node is alive, with a new incarnation, unless it has said that it is going."""
+        """Announce that this node is alive, with a new incarnation, unless it is leaving."""
         if self._leaving:
             return
         me = self.me
         me.state = NodeState.ALIVE
-        me.incarnation = min(me.incarnation + 1, _LAST_INCARNATION)
+        me.incarnation = min(me.incarnation + 1, _MAX_INCARNATION)
         self.outlet.broadcast(
             Alive(me.incarnation, me.name, ip_bytes(me.address.host), me.address.port, me.meta, me.versions), me.name
         )
