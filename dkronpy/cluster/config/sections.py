@@ -18,7 +18,7 @@ from dkronpy.core.values.units import DurationNs, parse_duration
 # ---- The settings of notifications and reports. All of them are part of `Settings`.
 
 SMTP_PORT = 25
-_about_notifications = partial(About, Group.NOTIFICATIONS, reloadable=True)
+_notification_info = partial(About, Group.NOTIFICATIONS, reloadable=True)
 
 
 class NotificationSettings(BaseModel):
@@ -58,7 +58,7 @@ class NotificationSettings(BaseModel):
 
     mail_host: Annotated[
         str,
-        _about_notifications(
+        _notification_info(
             "HOST",
             "the mail server for Dkron's reports: every run of a job with owner_email is mailed, unless the job "
             "names its channels. Notifications don't need it",
@@ -69,86 +69,86 @@ class NotificationSettings(BaseModel):
         int,
         values.whole(0, 65535),
         AfterValidator(lambda port: port or SMTP_PORT),
-        _about_notifications("PORT", "the port of the mail server; 0 means 25"),
+        _notification_info("PORT", "the port of the mail server; 0 means 25"),
     ] = SMTP_PORT
     mail_username: Annotated[
-        str, _about_notifications("NAME", "the user of the mail server, if it needs one", "none")
+        str, _notification_info("NAME", "the user of the mail server, if it needs one", "none")
     ] = ""
     mail_password: Annotated[
         str,
-        _about_notifications(
+        _notification_info(
             "PASSWORD",
             "that user's password; set it in the environment or a file, not in a flag",
             "none",
             kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
-    mail_from: Annotated[str, _about_notifications("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
+    mail_from: Annotated[str, _notification_info("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
     mail_helo: Annotated[
         str,
         values.helo,
-        _about_notifications(
+        _notification_info(
             "NAME", "the name with which this server greets mail servers", "its full name, or else its address"
         ),
     ] = ""
     mail_subject_prefix: Annotated[
-        str, _about_notifications("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
+        str, _notification_info("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
     ] = "[Dkron]"
     mail_payload: Annotated[
         str,
         values.template,
-        _about_notifications("TEMPLATE", "the text of a report by mail", "the output", kind=ValueKind.TEXT),
+        _notification_info("TEMPLATE", "the text of a report by mail", "the output", kind=ValueKind.TEXT),
     ] = ""
 
     webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _about_notifications("URL", "where to POST a report after each execution", "none", older="webhook-url"),
+        _notification_info("URL", "where to POST a report after each execution", "none", older="webhook-url"),
     ] = Field(default="", repr=False)
     webhook_payload: Annotated[
         str,
         values.template,
-        _about_notifications(
+        _notification_info(
             "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
         ),
     ] = Field(default="", repr=False)
     webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
-        _about_notifications(
+        _notification_info(
             "NAME:VALUE", "a header of that request; repeatable", older="webhook-header", kind=ValueKind.HEADERS
         ),
     ] = Field(default=(), repr=False)
     pre_webhook_endpoint: Annotated[
         str,
         values.secret_url,
-        _about_notifications("URL", "where to POST a report when an execution starts", "none", older="pre-webhook-url"),
+        _notification_info("URL", "where to POST a report when an execution starts", "none", older="pre-webhook-url"),
     ] = Field(default="", repr=False)
     pre_webhook_payload: Annotated[
         str,
         values.template,
-        _about_notifications(
+        _notification_info(
             "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
         ),
     ] = Field(default="", repr=False)
     pre_webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
-        _about_notifications(
+        _notification_info(
             "NAME:VALUE", "a header of that request; repeatable", older="pre-webhook-header", kind=ValueKind.HEADERS
         ),
     ] = Field(default=(), repr=False)
     cronitor_endpoint: Annotated[
         str,
         values.secret_url,
-        _about_notifications("URL", "tell Cronitor at this address when an execution starts and ends", "none"),
+        _notification_info("URL", "tell Cronitor at this address when an execution starts and ends", "none"),
     ] = Field(default="", repr=False)
 
 
 # ---- The settings for signing in: by OpenID Connect, or at a proxy in front of the servers. All of them are part of
 # `Settings`.
 
-_about_sign_in = partial(About, Group.SIGN_IN, reloadable=True)
+_sign_in_info = partial(About, Group.SIGN_IN, reloadable=True)
 
 
 class SignInSettings(BaseModel):
@@ -157,15 +157,15 @@ class SignInSettings(BaseModel):
     oidc_issuer: Annotated[
         str,
         values.issuer,
-        _about_sign_in(
+        _sign_in_info(
             "URL", "let people sign in at this OpenID Connect provider, and require it for HTTP requests", "none"
         ),
     ] = ""
-    oidc_name: Annotated[str, _about_sign_in("NAME", "what the dashboard calls the provider", "the issuer's host")] = ""
-    oidc_client_id: Annotated[str, _about_sign_in("ID", "the name of this cluster at the provider", "none")] = ""
+    oidc_name: Annotated[str, _sign_in_info("NAME", "what the dashboard calls the provider", "the issuer's host")] = ""
+    oidc_client_id: Annotated[str, _sign_in_info("ID", "the name of this cluster at the provider", "none")] = ""
     oidc_client_secret: Annotated[
         str,
-        _about_sign_in(
+        _sign_in_info(
             "SECRET",
             "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
             "none",
@@ -173,55 +173,53 @@ class SignInSettings(BaseModel):
         ),
     ] = Field(default="", repr=False)
     oidc_client_secret_file: Annotated[
-        OptionalPath, _about_sign_in("FILE", "a file with that secret, read for each sign-in")
+        OptionalPath, _sign_in_info("FILE", "a file with that secret, read for each sign-in")
     ] = None
     oidc_scopes: Annotated[
         tuple[str, ...],
-        _about_sign_in("SCOPE", "a scope to ask for; repeatable; some providers need groups", "openid,profile,email"),
+        _sign_in_info("SCOPE", "a scope to ask for; repeatable; some providers need groups", "openid,profile,email"),
     ] = ("openid", "profile", "email")
-    oidc_groups_claim: Annotated[
-        str, _about_sign_in("CLAIM", "where the provider says in which groups somebody is")
-    ] = "groups"
+    oidc_groups_claim: Annotated[str, _sign_in_info("CLAIM", "where the provider says in which groups somebody is")] = (
+        "groups"
+    )
     oidc_name_claim: Annotated[
         str,
-        _about_sign_in(
+        _sign_in_info(
             "CLAIM",
             "the name under which changes are recorded; people must not be able to choose it freely",
             "preferred_username, or else email",
         ),
     ] = ""
     oidc_ca_file: Annotated[
-        OptionalPath, _about_sign_in("FILE", "the CA to trust for TLS to the provider; none means the system's CAs")
+        OptionalPath, _sign_in_info("FILE", "the CA to trust for TLS to the provider; none means the system's CAs")
     ] = None
 
     auth_proxy_header: Annotated[
         str,
         values.header_name,
-        _about_sign_in(
+        _sign_in_info(
             "NAME", "the header in which a proxy that signs people in names them, such as Remote-User", "none"
         ),
     ] = ""
     auth_proxy_groups_header: Annotated[
         str,
         values.header_name,
-        _about_sign_in("NAME", "the header in which it names their groups, separated by commas", "none"),
+        _sign_in_info("NAME", "the header in which it names their groups, separated by commas", "none"),
     ] = ""
     auth_proxy_from: Annotated[
         tuple[IPv4Network | IPv6Network, ...],
         values.networks,
-        _about_sign_in(
-            "ADDR", "an address or network of that proxy; repeatable; these headers count from nowhere else"
-        ),
+        _sign_in_info("ADDR", "an address or network of that proxy; repeatable; these headers count from nowhere else"),
     ] = ()
 
     sign_in_admins: Annotated[
         tuple[str, ...],
-        _about_sign_in("GROUP", "a group whose members have the role admin, or user:NAME for one person; repeatable"),
+        _sign_in_info("GROUP", "a group whose members have the role admin, or user:NAME for one person; repeatable"),
     ] = ()
     session_lifetime: Annotated[
         DurationNs,
         values.duration(parse_duration("1m")),
-        _about_sign_in("DURATION", "how long a sign-in by OpenID Connect lasts"),
+        _sign_in_info("DURATION", "how long a sign-in by OpenID Connect lasts"),
     ] = parse_duration("12h")
 
     @property

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Self, get_origin
@@ -52,6 +53,14 @@ MIN_LOST_AFTER = parse_duration("10s")
 MIN_STANDBY_AFTER = parse_duration("10s")
 """A cluster may be without a leader for nearly this long when one fails."""
 
+_node_info = partial(About, Group.NODE)
+_network_info = partial(About, Group.NETWORK)
+_security_info = partial(About, Group.SECURITY)
+_cluster_info = partial(About, Group.CLUSTER)
+_storage_info = partial(About, Group.STORAGE)
+_logging_info = partial(About, Group.LOGGING)
+_metrics_info = partial(About, Group.METRICS)
+
 
 def _default_history(data: dict[str, Any]) -> str:
     embedded = data.get("backend", Backend.EMBEDDED) is Backend.EMBEDDED
@@ -85,16 +94,15 @@ class Settings(SignInSettings, NotificationSettings):
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     server: Annotated[
-        Switch, About(Group.NODE, "", "run as a server: serve the HTTP API and take part in electing the leader")
+        Switch, _node_info("", "run as a server: serve the HTTP API and take part in electing the leader")
     ] = False
     node_name: Annotated[
-        str, values.name, About(Group.NODE, "NAME", "the node's name, unique in the cluster", "the host name")
+        str, values.name, _node_info("NAME", "the node's name, unique in the cluster", "the host name")
     ] = Field(default_factory=socket.gethostname, validate_default=True)
     tags: Annotated[
         dict[str, str],
         values.tags,
-        About(
-            Group.NODE,
+        _node_info(
             "NAME=VALUE",
             "a tag by which jobs can pick this node; repeatable; replaces all tags of the file",
             "none",
@@ -102,71 +110,62 @@ class Settings(SignInSettings, NotificationSettings):
             flag="tag",
         ),
     ] = Field(default_factory=dict[str, str])
-    region: Annotated[str, values.name, About(Group.NODE, "NAME", "the node's region, also its tag region")] = "global"
-    datacenter: Annotated[str, values.name, About(Group.NODE, "NAME", "the node's data centre, also its tag dc")] = (
-        "dc1"
-    )
+    region: Annotated[str, values.name, _node_info("NAME", "the node's region, also its tag region")] = "global"
+    datacenter: Annotated[str, values.name, _node_info("NAME", "the node's data centre, also its tag dc")] = "dc1"
 
     http_addr: Annotated[
-        Address, values.address(HTTP_PORT), About(Group.NETWORK, "ADDR", "where a server's HTTP API listens")
+        Address, values.address(HTTP_PORT), _network_info("ADDR", "where a server's HTTP API listens")
     ] = Address("127.0.0.1", HTTP_PORT)
     bind_addr: Annotated[
         Address,
         values.address(GOSSIP_PORT),
-        About(Group.NETWORK, "ADDR", "where gossip listens; RPC listens on the same host"),
+        _network_info("ADDR", "where gossip listens; RPC listens on the same host"),
     ] = Address("127.0.0.1", GOSSIP_PORT)
     advertise_addr: Annotated[
         Address,
         BeforeValidator(_parse_advertise),
-        About(
-            Group.NETWORK,
-            "ADDR",
-            "where other nodes reach this node's gossip",
-            "bind-addr, or this machine's address",
-        ),
+        _network_info("ADDR", "where other nodes reach this node's gossip", "bind-addr, or this machine's address"),
     ] = Field(default_factory=_default_advertise)
-    rpc_port: Annotated[int, values.whole(0, 65535), About(Group.NETWORK, "PORT", "where RPC listens")] = RPC_PORT
+    rpc_port: Annotated[int, values.whole(0, 65535), _network_info("PORT", "where RPC listens")] = RPC_PORT
     advertise_rpc_port: Annotated[
         int,
         values.whole(0, 65535),
         AfterValidator(lambda port, info: port or info.data.get("rpc_port", 0)),
-        About(Group.NETWORK, "PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
+        _network_info("PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
     ] = Field(default=0, validate_default=True)
     etcd_port: Annotated[
         int,
         values.whole(1, 65535),
-        About(Group.NETWORK, "PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
+        _network_info("PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
     ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
 
     http_token_file: Annotated[
         OptionalPath,
-        About(
-            Group.SECURITY,
+        _security_info(
             "FILE",
             "require a token from this file for HTTP requests; one per line: read|write TOKEN [NAME]",
             reloadable=True,
         ),
     ] = None
     http_cert_file: Annotated[
-        OptionalPath, About(Group.SECURITY, "FILE", "this server's certificate, for TLS on the HTTP API")
+        OptionalPath, _security_info("FILE", "this server's certificate, for TLS on the HTTP API")
     ] = None
-    http_key_file: Annotated[OptionalPath, About(Group.SECURITY, "FILE", "the private key of that certificate")] = None
+    http_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key of that certificate")] = None
     http_client_ca_file: Annotated[
-        OptionalPath, About(Group.SECURITY, "FILE", "only answer callers with a certificate that this CA has signed")
+        OptionalPath, _security_info("FILE", "only answer callers with a certificate that this CA has signed")
     ] = None
     allow_unauthenticated: Annotated[
-        Switch, About(Group.SECURITY, "", "accept HTTP requests without tokens from other machines")
+        Switch, _security_info("", "accept HTTP requests without tokens from other machines")
     ] = False
     cors_origin: Annotated[
         tuple[str, ...],
         values.origins,
-        About(Group.SECURITY, "ORIGIN", "a web site whose pages may use the HTTP API; repeatable; * allows every site"),
+        _security_info("ORIGIN", "a web site whose pages may use the HTTP API; repeatable; * allows every site"),
     ] = ()
     trusted_proxies: Annotated[
         tuple[IPv4Network | IPv6Network, ...],
         values.networks,
-        About(
-            Group.SECURITY,
+        _security_info(
             "ADDR",
             "an address or network of a proxy whose X-Forwarded-For names the sender of a request; repeatable",
             reloadable=True,
@@ -175,14 +174,13 @@ class Settings(SignInSettings, NotificationSettings):
     encrypt: Annotated[
         bytes | None,
         values.gossip_key,
-        About(Group.SECURITY, "KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
+        _security_info("KEY", "the cluster's key, from dkron keygen; encrypts gossip and authenticates nodes"),
     ] = Field(default=None, repr=False)
-    allow_unencrypted: Annotated[Switch, About(Group.SECURITY, "", "accept other nodes without a key")] = False
+    allow_unencrypted: Annotated[Switch, _security_info("", "accept other nodes without a key")] = False
     allow_su: Annotated[
         tuple[str, ...] | None,
         values.allowed(values.check_user),
-        About(
-            Group.SECURITY,
+        _security_info(
             "USER",
             "the users as which jobs may run on this node; repeatable; * fits any text; none: only the agent's user",
             "any",
@@ -193,8 +191,7 @@ class Settings(SignInSettings, NotificationSettings):
     allow_executors: Annotated[
         tuple[str, ...] | None,
         values.allowed(values.check_executor),
-        About(
-            Group.SECURITY,
+        _security_info(
             "NAME",
             "the executors that this node runs, such as shell; repeatable; none: it runs no jobs",
             "all",
@@ -205,8 +202,7 @@ class Settings(SignInSettings, NotificationSettings):
     allow_commands: Annotated[
         tuple[str, ...] | None,
         values.allowed(parse_command),
-        About(
-            Group.SECURITY,
+        _security_info(
             "COMMAND",
             "a command that this node runs, as in docs/security.md; repeatable; none: no command",
             "any",
@@ -214,32 +210,27 @@ class Settings(SignInSettings, NotificationSettings):
             kind=ValueKind.LINES,
         ),
     ] = None
-    rpc_cert_file: Annotated[
-        OptionalPath, About(Group.SECURITY, "FILE", "this node's certificate, for TLS between nodes")
-    ] = None
-    rpc_key_file: Annotated[OptionalPath, About(Group.SECURITY, "FILE", "the private key of that certificate")] = None
-    rpc_ca_file: Annotated[
-        OptionalPath, About(Group.SECURITY, "FILE", "the CA that signed all nodes' certificates")
-    ] = None
+    rpc_cert_file: Annotated[OptionalPath, _security_info("FILE", "this node's certificate, for TLS between nodes")] = (
+        None
+    )
+    rpc_key_file: Annotated[OptionalPath, _security_info("FILE", "the private key of that certificate")] = None
+    rpc_ca_file: Annotated[OptionalPath, _security_info("FILE", "the CA that signed all nodes' certificates")] = None
     rpc_tls_optional: Annotated[
         Switch,
-        About(
-            Group.SECURITY,
-            "",
-            "allow connections without TLS to nodes that have no certificate yet; only while you turn TLS on",
+        _security_info(
+            "", "allow connections without TLS to nodes that have no certificate yet; only while you turn TLS on"
         ),
     ] = False
 
     join: Annotated[
         tuple[Address, ...],
         values.peers(GOSSIP_PORT),
-        About(Group.CLUSTER, "ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
+        _cluster_info("ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
     ] = ()
     retry_join: Annotated[
         tuple[Address | Lookup, ...],
         values.peers(GOSSIP_PORT, providers=True),
-        About(
-            Group.CLUSTER,
+        _cluster_info(
             "ADDR",
             "a node to join, retried until it answers, or provider=NAME with options as in docs/clustering.md; "
             "repeatable",
@@ -247,60 +238,49 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = ()
     retry_interval: Annotated[
-        DurationNs,
-        values.duration(1),
-        About(Group.CLUSTER, "DURATION", "how long to wait between attempts of retry-join"),
+        DurationNs, values.duration(1), _cluster_info("DURATION", "how long to wait between attempts of retry-join")
     ] = parse_duration("30s")
     retry_max: Annotated[
         int,
         values.whole(0, 10**9),
-        About(Group.CLUSTER, "NUMBER", "how many attempts retry-join makes before it gives up; 0 means no limit"),
+        _cluster_info("NUMBER", "how many attempts retry-join makes before it gives up; 0 means no limit"),
     ] = 0
     bootstrap_expect: Annotated[
         int,
         values.whole(0, 1000),
-        About(Group.CLUSTER, "NUMBER", "how many servers must be present before they elect the first leader"),
+        _cluster_info("NUMBER", "how many servers must be present before they elect the first leader"),
     ] = 0
     profile: Annotated[
-        Profile, values.choice(Profile), About(Group.CLUSTER, "NAME", "the timing of gossip: lan, wan or local")
+        Profile, values.choice(Profile), _cluster_info("NAME", "the timing of gossip: lan, wan or local")
     ] = Profile.LAN
     lost_after: Annotated[
         DurationNs,
         values.duration(MIN_LOST_AFTER),
-        About(
-            Group.CLUSTER,
-            "DURATION",
-            "how long a node may be out of contact before its runs count as lost; at least 10s",
-        ),
+        _cluster_info("DURATION", "how long a node may be out of contact before its runs count as lost; at least 10s"),
     ] = parse_duration("2m")
     standby_of: Annotated[
         tuple[str, ...],
         values.web_addresses,
-        About(Group.CLUSTER, "URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
+        _cluster_info("URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
     ] = ()
     standby_token: Annotated[
-        str,
-        About(Group.CLUSTER, "TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none"),
+        str, _cluster_info("TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none")
     ] = Field(default="", repr=False)
     standby_after: Annotated[
         DurationNs,
         values.duration(0),
-        About(
-            Group.CLUSTER,
+        _cluster_info(
             "DURATION",
             "how long that cluster may be silent before this one takes over; at least 10s",
             "only on command",
         ),
     ] = 0
 
-    data_dir: Annotated[Path, values.path, About(Group.STORAGE, "DIR", "where the node keeps its files")] = Path(
-        "dkron.data"
-    )
+    data_dir: Annotated[Path, values.path, _storage_info("DIR", "where the node keeps its files")] = Path("dkron.data")
     take_over: Annotated[
         TakeOver,
         values.choice(TakeOver),
-        About(
-            Group.STORAGE,
+        _storage_info(
             "WHEN",
             "when a new cluster takes over the jobs that Dkron has left in data-dir: once the majority of its servers "
             "is replaced, alone (at once), or never",
@@ -308,17 +288,12 @@ class Settings(SignInSettings, NotificationSettings):
     ] = TakeOver.MAJORITY
     job_dir: Annotated[
         OptionalPath,
-        About(
-            Group.STORAGE,
-            "DIR",
-            "keep the cluster's jobs in sync with this configuration directory of dsari; for servers",
-        ),
+        _storage_info("DIR", "keep the cluster's jobs in sync with this configuration directory of dsari; for servers"),
     ] = None
     job_dir_remove: Annotated[
         JobDirRemove,
         values.choice(JobDirRemove),
-        About(
-            Group.STORAGE,
+        _storage_info(
             "ACTION",
             "what to do with jobs that disappear from job-dir: disable them until they are back, or delete them with "
             "their history",
@@ -327,8 +302,7 @@ class Settings(SignInSettings, NotificationSettings):
     trigger_dir: Annotated[
         Path,
         values.path,
-        About(
-            Group.STORAGE,
+        _storage_info(
             "DIR",
             "where a server looks for trigger files, DIR/JOB/trigger.json or .yaml; servers may share it",
             "DATA-DIR/trigger",
@@ -337,30 +311,26 @@ class Settings(SignInSettings, NotificationSettings):
     backend: Annotated[
         Backend,
         values.choice(Backend, BACKEND_ALIASES),
-        About(
-            Group.STORAGE,
+        _storage_info(
             "NAME",
             "the store of jobs and runs in flight: embedded (or boltdb), which the servers keep themselves; or etcd "
             "(etcdv3), consul, zookeeper (zk), redis or dynamodb",
         ),
     ] = Backend.EMBEDDED
-    etcd: Annotated[
-        str, About(Group.STORAGE, "PROGRAM", "the etcd that several servers run for their embedded store")
-    ] = "etcd"
+    etcd: Annotated[str, _storage_info("PROGRAM", "the etcd that several servers run for their embedded store")] = (
+        "etcd"
+    )
     etcd_quota: Annotated[
-        int, values.size(MIN_ETCD_QUOTA), About(Group.STORAGE, "SIZE", "how large that etcd's file may grow", "4GB")
+        int, values.size(MIN_ETCD_QUOTA), _storage_info("SIZE", "how large that etcd's file may grow", "4GB")
     ] = parse_size("4GB")
     backend_machine: Annotated[
         tuple[str, ...],
-        About(Group.STORAGE, "ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
+        _storage_info("ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
     ] = ()
-    backend_username: Annotated[str, About(Group.STORAGE, "NAME", "the user of the store, if it has users", "none")] = (
-        ""
-    )
+    backend_username: Annotated[str, _storage_info("NAME", "the user of the store, if it has users", "none")] = ""
     backend_password: Annotated[
         str,
-        About(
-            Group.STORAGE,
+        _storage_info(
             "PASSWORD",
             "that user's password, or a token; set it in the environment or a file, not in a flag",
             "none",
@@ -368,35 +338,24 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = Field(default="", repr=False)
     backend_sentinel_username: Annotated[
-        str, About(Group.STORAGE, "NAME", "the user of Redis' Sentinels, if it is not the default user", "none")
+        str, _storage_info("NAME", "the user of Redis' Sentinels, if it is not the default user", "none")
     ] = ""
     backend_sentinel_password: Annotated[
         str,
-        About(
-            Group.STORAGE,
-            "PASSWORD",
-            "the password of Redis' Sentinels, if it is not backend-password",
-            "none",
-            kind=ValueKind.EXACT,
+        _storage_info(
+            "PASSWORD", "the password of Redis' Sentinels, if it is not backend-password", "none", kind=ValueKind.EXACT
         ),
     ] = Field(default="", repr=False)
     backend_ca_file: Annotated[
-        OptionalPath, About(Group.STORAGE, "FILE", "the CA to trust for TLS to the store; none means the system's CAs")
+        OptionalPath, _storage_info("FILE", "the CA to trust for TLS to the store; none means the system's CAs")
     ] = None
-    backend_cert_file: Annotated[
-        OptionalPath, About(Group.STORAGE, "FILE", "this node's certificate for the store")
-    ] = None
-    backend_key_file: Annotated[OptionalPath, About(Group.STORAGE, "FILE", "the private key of that certificate")] = (
-        None
-    )
-    keyspace: Annotated[str, values.keyspace, About(Group.STORAGE, "PREFIX", "the prefix of all keys in the store")] = (
-        "dkron"
-    )
+    backend_cert_file: Annotated[OptionalPath, _storage_info("FILE", "this node's certificate for the store")] = None
+    backend_key_file: Annotated[OptionalPath, _storage_info("FILE", "the private key of that certificate")] = None
+    keyspace: Annotated[str, values.keyspace, _storage_info("PREFIX", "the prefix of all keys in the store")] = "dkron"
     history: Annotated[
         str,
         values.history,
-        About(
-            Group.STORAGE,
+        _storage_info(
             "URL",
             "where finished executions are kept: sqlite:PATH, postgresql://…, mysql://… or mongodb://… (see "
             "docs/history.md), or store, the default of shared stores",
@@ -405,8 +364,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = Field(default_factory=_default_history, repr=False)
     history_password: Annotated[
         str,
-        About(
-            Group.STORAGE,
+        _storage_info(
             "PASSWORD",
             "the password for the database of the history, if its URL has none; set it in the environment or a file, "
             "not in a flag",
@@ -415,62 +373,58 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = Field(default="", repr=False)
     history_password_file: Annotated[
-        OptionalPath, About(Group.STORAGE, "FILE", "a file with that password, read again for each new connection")
+        OptionalPath, _storage_info("FILE", "a file with that password, read again for each new connection")
     ] = None
     retention_count: Annotated[
         int,
         values.limit(values.parse_count, values.MAX_COUNT),
-        About(Group.STORAGE, "NUMBER", "how many executions of each job the history keeps, or none"),
+        _storage_info("NUMBER", "how many executions of each job the history keeps, or none"),
     ] = 1000
     retention_age: Annotated[
         DurationNs | None,
         values.age,
-        About(Group.STORAGE, "DURATION", "how long the history keeps executions, or none", "none"),
+        _storage_info("DURATION", "how long the history keeps executions, or none", "none"),
     ] = None
     retention_size: Annotated[
         int | None,
         values.limit(parse_size),
-        About(Group.STORAGE, "SIZE", "how much output of each job the history keeps, such as 500MB, or none", "none"),
+        _storage_info("SIZE", "how much output of each job the history keeps, such as 500MB, or none", "none"),
     ] = None
     retention_failed_count: Annotated[
         int | None,
         values.limit(values.parse_count),
-        About(Group.STORAGE, "NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
+        _storage_info("NUMBER", "how many failed executions the history keeps, if not retention-count", "none"),
     ] = None
     retention_failed_age: Annotated[
         DurationNs | None,
         values.age,
-        About(Group.STORAGE, "DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
+        _storage_info("DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
     ] = None
     retention_output: Annotated[
         int,
         values.limit(parse_size, NO_LIMIT),
-        About(Group.STORAGE, "SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
+        _storage_info("SIZE", "how much of each output the history keeps, from its end, or none", "250KB"),
     ] = 256_000
     retention_activity: Annotated[
-        DurationNs | None,
-        values.age,
-        About(Group.STORAGE, "DURATION", "how long the history keeps the audit log, or none"),
+        DurationNs | None, values.age, _storage_info("DURATION", "how long the history keeps the audit log, or none")
     ] = parse_duration("365d")
 
     log_level: Annotated[
         LogLevel,
         values.choice(LogLevel, {"warn": "warning", "fatal": "critical", "panic": "critical"}),
-        About(
-            Group.LOGGING,
+        _logging_info(
             "LEVEL",
             "the lowest level to log: debug, info, warning (warn), error or critical (fatal, panic)",
             reloadable=True,
         ),
     ] = LogLevel.INFO
     log_format: Annotated[
-        LogFormat, values.choice(LogFormat), About(Group.LOGGING, "FORMAT", "text, or json: one object per line")
+        LogFormat, values.choice(LogFormat), _logging_info("FORMAT", "text, or json: one object per line")
     ] = LogFormat.TEXT
     activity_log: Annotated[
         str,
         values.activity_log,
-        About(
-            Group.LOGGING,
+        _logging_info(
             "FILE",
             "append each act that this server records to this file, as a line of JSON; or send it to syslog: write "
             "syslog, or udp:// or tcp://HOST:PORT",
@@ -481,43 +435,41 @@ class Settings(SignInSettings, NotificationSettings):
     metrics_addr: Annotated[
         Address | None,
         values.optional_address(METRICS_PORT),
-        About(
-            Group.METRICS,
+        _metrics_info(
             "ADDR",
             "also serve a server's /metrics here, without a token or TLS, and without those of single jobs; "
             "the default port is 8947",
         ),
     ] = None
     metrics_addr_jobs: Annotated[
-        Switch, About(Group.METRICS, "", "show the metrics of single jobs at metrics-addr, and so their names")
+        Switch, _metrics_info("", "show the metrics of single jobs at metrics-addr, and so their names")
     ] = False
     metrics_quantiles: Annotated[
         tuple[float, ...],
         values.quantiles,
-        About(
-            Group.METRICS,
+        _metrics_info(
             "NUMBER",
             "the quantiles of each job's durations and latencies, from 0 to 1; repeatable",
             "0.01,0.1,0.5,0.9,0.99",
         ),
     ] = (0.01, 0.1, 0.5, 0.9, 0.99)
     metrics_dsari_names: Annotated[
-        Switch, About(Group.METRICS, "", "also serve the jobs' metrics under the names of dsari's exporter")
+        Switch, _metrics_info("", "also serve the jobs' metrics under the names of dsari's exporter")
     ] = False
     statsd_addr: Annotated[
         Address | None,
         values.optional_peer(STATSD_PORT),
-        About(Group.METRICS, "ADDR", "send metrics to this statsd, by UDP; the default port is 8125"),
+        _metrics_info("ADDR", "send metrics to this statsd, by UDP; the default port is 8125"),
     ] = None
     dog_statsd_addr: Annotated[
         Address | None,
         values.optional_peer(STATSD_PORT),
-        About(Group.METRICS, "ADDR", "send metrics with tags to this DogStatsD"),
+        _metrics_info("ADDR", "send metrics with tags to this DogStatsD"),
     ] = None
     dog_statsd_tags: Annotated[
         tuple[str, ...],
         values.statsd_tags,
-        About(Group.METRICS, "NAME:VALUE", "add this tag to everything sent to DogStatsD; repeatable"),
+        _metrics_info("NAME:VALUE", "add this tag to everything sent to DogStatsD; repeatable"),
     ] = ()
 
     tokens: tuple[Token, ...] = ()

@@ -178,8 +178,8 @@ async def claim(
     """Raise the epoch above all that were `seen`, if the guards hold. Return it with its revision, which guards every
     write of this leader.
 
-    Raises Conflict if another server claims at the same time, and the store's other errors. After OutcomeUnknown, a new
-    claim does no harm: it raises the epoch once more."""
+    Raises StoreConflictError if another server claims at the same time, and the store's other errors. After
+    OutcomeUnknownError, a new claim does no harm: it raises the epoch once more."""
     entry = await store.get(keys.epoch())
     if entry is None and seen:
         raise Emptied(EMPTY)
@@ -193,7 +193,8 @@ async def claim(
 async def outbid(
     store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], TimeNs]
 ) -> Versioned[Epoch]:
-    """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
+    """Keep the lead with an epoch above the one that a node has `seen`. Raises StoreConflictError if another server
+    leads."""
     epoch = Epoch(max(stored.value.epoch, seen) + 1, stored.value.node, now())
     return Versioned(
         epoch, await store.commit([Guard(keys.epoch(), stored.revision)], [Put(keys.epoch(), encode(epoch))])

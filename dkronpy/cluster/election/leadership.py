@@ -372,9 +372,8 @@ class Leadership:
                 raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
                 time_limit = slowdown * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
-                if (
-                    isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= time_limit
-                ):  # timers may fire early
+                # timers may fire early
+                if isinstance(error, TimeoutError) or time.monotonic() - confirmed_at >= time_limit:
                     reason = str(error) or "the store does not answer"
                     raise Deposed(f"the lease could not be renewed for {time_limit:.0f} s: {reason}") from error
                 await asyncio.sleep(RENEWAL / 5)

@@ -218,9 +218,8 @@ class Raft:
         now = time.monotonic()
         self._last_message_at[peer] = self._listening_seconds
         if kind == "append_entries":
-            self._last_message_at = dict.fromkeys(
-                self._last_message_at, self._listening_seconds
-            )  # followers send messages only to the leader
+            # followers send messages only to the leader
+            self._last_message_at = dict.fromkeys(self._last_message_at, self._listening_seconds)
             if validated["term"] >= self.term:
                 self._leader_heard_at, self._ahead_since = now, None
             else:

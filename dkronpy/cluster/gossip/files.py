@@ -55,9 +55,8 @@ class GossipFiles:
             return Remembered()
 
     def save(self, members: Remembered) -> None:
-        self._write(
-            _MEMBERS_FILE_NAME, msgspec.json.encode(members), durable=False
-        )  # Losing this only delays the rejoin.
+        # Losing this only delays the rejoin.
+        self._write(_MEMBERS_FILE_NAME, msgspec.json.encode(members), durable=False)
 
     def forget(self) -> None:
         (self._directory / _MEMBERS_FILE_NAME).unlink(missing_ok=True)

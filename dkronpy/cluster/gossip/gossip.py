@@ -235,10 +235,6 @@ class Gossip:
         that is alive stays, and a node of that name can join again."""
         self._driver.do(lambda: self._serf.force_leave(name))
 
-    def stats(self) -> dict[str, str]:
-        """Return serf's statistics, all as text."""
-        return self._serf.stats()
-
     async def join(self, addresses: Iterable[tuple[str, int]]) -> int:
         """Resolve these names, and join through all of them at once. Returns how many nodes answered, not counting this
         one, and logs those that didn't."""

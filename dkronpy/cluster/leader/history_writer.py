@@ -40,21 +40,17 @@ class Stored:
     """The output of executions, up to an offset in bytes."""
 
 
+@dataclass(eq=False, repr=False)
 class HistoryWriter:
-    """The leader's write queue for the history. `before_output` is awaited before output is written, which may truncate
-    earlier output. `on_stored` is called once a batch is durable."""
+    """The leader's write queue for the history. `_before_output` is awaited before output is written, which may
+    truncate earlier output. `_on_stored` is called once a batch is durable."""
 
-    def __init__(
-        self,
-        history: History,
-        feed: OutputFeed,
-        on_stored: Callable[[Stored], None],
-        before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]],
-    ) -> None:
-        self._history = history
-        self._feed = feed
-        self._on_stored = on_stored
-        self._before_output = before_output
+    _history: History
+    _feed: OutputFeed
+    _on_stored: Callable[[Stored], None]
+    _before_output: Callable[[Sequence[OutputChunk]], Awaitable[None]]
+
+    def __post_init__(self) -> None:
         self._queue: deque[tuple[Execution | None, OutputChunk | None, bool]] = deque()
         """Results and output, and whether the node reported the result."""
         self._batch_limit = BATCH

@@ -23,9 +23,7 @@ from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.storage.history.contract import History
-from dkronpy.storage.store.contract import (
-    Store,
-)
+from dkronpy.storage.store.contract import Store
 
 
 @dataclass(frozen=True)
@@ -62,7 +60,7 @@ class TermTask:
 
     def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
         """Handle results that the history now holds, and return the executions that may leave the store. The task must
-        later add the remaining ones to `Inbox.stored`; subsequent tasks don't see them."""
+        later add the remaining ones to `Inbox.archived`; subsequent tasks don't see them."""
         return executions
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass
 
 from dkronpy.cluster.election.clocks import Jumps, apart
 from dkronpy.cluster.leader.board_sync import load_board
@@ -21,31 +22,24 @@ from dkronpy.util.garbage import collect_only_new
 from dkronpy.util.tasks import needed
 
 
+@dataclass(eq=False, repr=False)
 class LeaderTerm:
-    """One term of this server as the leader. `members_changed` is set whenever the members may have changed.
-    `store` is None for an outside store."""
+    """One term of this server as the leader. `_members_changed` is set whenever the members may have changed.
+    `_store` is None for an outside store."""
 
-    def __init__(
-        self,
-        resources: Resources,
-        epoch: Versioned[Epoch],
-        node: Node,
-        dialer: Dialer,
-        keys: Keys,
-        members_changed: asyncio.Event,
-        store: StoreId | None,
-    ) -> None:
+    _resources: Resources
+    _epoch: Versioned[Epoch]
+    _node: Node
+    _dialer: Dialer
+    _keys: Keys
+    _members_changed: asyncio.Event
+    _store: StoreId | None
+
+    def __post_init__(self) -> None:
         self.leader: Leader | None = None
         """The current leader, or None while the scheduler state is loading."""
         self.clocks = NodeClocks()
-        self._resources = resources
-        self._epoch = epoch
-        self._node = node
-        self._dialer = dialer
-        self._keys = keys
-        self._members_changed = members_changed
-        self._store = store
-        self._correction = ClockCorrection(resources, epoch)
+        self._correction = ClockCorrection(self._resources, self._epoch)
         self._stopping = False
 
     @property

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from contextlib import nullcontext
+from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.cluster.node.limits import refused_questions
@@ -22,19 +23,16 @@ log = logging.getLogger(__name__)
 MODULE: Final = "dkronpy.features.migration.cutover"
 
 
+@dataclass(eq=False, repr=False)
 class Answering:
-    """`send` sends a message to the leader, and `has_lease` returns whether the leader is known to be still in
+    """`_send` sends a message to the leader, and `_has_lease` returns whether the leader is known to be still in
     charge."""
 
-    def __init__(
-        self,
-        send: Callable[[AnswerPart | NoAnswer], None],
-        limits: Callable[[], Limits],
-        has_lease: Callable[[], bool],
-    ) -> None:
-        self._send = send
-        self._limits = limits
-        self._has_lease = has_lease
+    _send: Callable[[AnswerPart | NoAnswer], None]
+    _limits: Callable[[], Limits]
+    _has_lease: Callable[[], bool]
+
+    def __post_init__(self) -> None:
         self._parts: dict[int, list[bytes]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._change_lock = asyncio.Lock()

@@ -7,6 +7,7 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
@@ -15,12 +16,7 @@ from dkronpy.cluster.node.execution_report import ExecutionReport
 from dkronpy.cluster.node.limits import verdict
 from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
-from dkronpy.core.model.nodes.order import (
-    Ended,
-    Key,
-    Order,
-    Rejected,
-)
+from dkronpy.core.model.nodes.order import Ended, Key, Order, Rejected
 from dkronpy.core.model.runs.common_cause import common_cause
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.executors import parse
@@ -35,22 +31,17 @@ log = logging.getLogger(__name__)
 MAX_DISPATCHES_PER_BATCH = 100
 
 
+@dataclass(eq=False, repr=False)
 class DispatchQueue:
-    """The dispatches that the node has not started yet. `has_lease` returns whether the leader still permits starts."""
+    """The dispatches that have not started yet. `_has_lease` returns whether the leader still permits starts."""
 
-    def __init__(
-        self,
-        node_name: str,
-        reporter: ExecutionReporter,
-        has_lease: Callable[[], bool],
-        now: Callable[[], TimeNs],
-        trigger_dir: Path | None,
-    ) -> None:
-        self._node_name = node_name
-        self._reporter = reporter
-        self._has_lease = has_lease
-        self._now = now
-        self._trigger_dir = trigger_dir
+    _node_name: str
+    _reporter: ExecutionReporter
+    _has_lease: Callable[[], bool]
+    _now: Callable[[], TimeNs]
+    _trigger_dir: Path | None
+
+    def __post_init__(self) -> None:
         self._checks: dict[Key, asyncio.Task[None]] = {}
         """The dispatches that are being checked against the limits."""
         self._queue: asyncio.Queue[Order] = asyncio.Queue()
@@ -117,7 +108,7 @@ class DispatchQueue:
     def _fail(
         self, key: Key, reason: str, state: State = State.FAILED, *, refused: bool = False, unable: bool = False
     ) -> None:
-        """Report to the leader that an execution did not start. For `refused` and `unable`, see `Ended`."""
+        """Report to the leader that an execution did not start. For `refused` and `unable`, see `ExecutionEnded`."""
         self._reporter.executions.pop(key, None)
         log.error("a run did not start: %s", reason, extra={"job": key[0]})
         output = note_line(reason)

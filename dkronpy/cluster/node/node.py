@@ -86,7 +86,7 @@ class Node:
         self._epoch_file = spool_dir / "epoch"
         self._lease_end = 0
         self._reporter = ExecutionReporter(self._send, lambda: self._send_to_leader is not None, lambda: self._client)
-        self._executions = self._reporter.executions
+        self._executions = self._reporter.executions  # The reporter never replaces this dictionary.
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir)
         self._runner_lost = asyncio.Event()
         self._runner_error = ""
@@ -117,7 +117,7 @@ class Node:
     # ---- the runner
 
     async def open(self) -> None:
-        """Start a runner, and connect to it and to the runners of earlier agents. Raises: RunnerError, OSError."""
+        """Start a runner, and connect to it and to the runners of earlier agents. Raises RunnerError, OSError."""
         try:
             self._epoch = int(self._epoch_file.read_text()) if self._epoch_file.exists() else 0
         except ValueError:

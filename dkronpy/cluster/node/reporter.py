@@ -11,15 +11,7 @@ from contextlib import suppress
 
 from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.order import (
-    Ended,
-    ExecutionStatus,
-    Grown,
-    Key,
-    OutputPart,
-    Started,
-    ToLeader,
-)
+from dkronpy.core.model.nodes.order import Ended, ExecutionStatus, Grown, Key, OutputPart, Started, ToLeader
 
 OUTPUT_PART_BYTES = 256_000
 """An execution's next part is only sent once the previous one is stored, so a slow history slows the node down."""

@@ -70,7 +70,7 @@ class RunnerClient:
     async def connect(
         cls, spool_dir: Path, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]
     ) -> RunnerClient:
-        """Start a runner, and connect to it and to the runners of earlier agents. Raises: RunnerError."""
+        """Start a runner, and connect to it and to the runners of earlier agents. Raises RunnerError."""
         for _ in range(_MAX_CONNECT_ATTEMPTS):
             names = await asyncio.to_thread(_start_runner, spool_dir)
             runners: list[Connection] = []
@@ -105,7 +105,7 @@ class RunnerClient:
     async def ack(self, keys: Sequence[Key]) -> None:
         """Acknowledge executions, so that the runners delete their output. They never start again.
 
-        Raises: ConnectionError.
+        Raises ConnectionError.
         """
         remaining = set(keys)
         for runner, known in list(self._earlier.items()):

@@ -8,6 +8,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
@@ -40,28 +41,23 @@ _FAST_POLL_PERIOD_SECONDS: Final = 10.0
 _MAX_RESTART_DELAY_SECONDS: Final = 10.0
 
 
+@dataclass(eq=False, repr=False)
 class Seatholder:
-    """Polls etcd and the peers in a loop. `use_store` gets the open store once this server may use it."""
+    """Polls etcd and the peers in a loop. `_use_store` gets the open store once this server may use it."""
 
-    def __init__(
-        self,
-        context: Situation,
-        membership_manager: Roster,
-        use_store: Callable[[Store], object],
-        on_status_changed: Callable[[], None],
-        on_voters_changed: Callable[[], None],
-    ) -> None:
-        self._context = context
-        self._membership_manager = membership_manager
-        self._use_store = use_store
-        self._on_status_changed = on_status_changed
-        self._on_voters_changed = on_voters_changed
+    _context: Situation
+    _membership_manager: Roster
+    _use_store: Callable[[Store], object]
+    _on_status_changed: Callable[[], None]
+    _on_voters_changed: Callable[[], None]
+
+    def __post_init__(self) -> None:
         self._proxy = Detour(self._routes)
-        self._stall_detector = consistency.Standstill(context)
-        self._deadlock_detector = consistency.Deadlock(context)
+        self._stall_detector = consistency.Standstill(self._context)
+        self._deadlock_detector = consistency.Deadlock(self._context)
         self._started_at = self._last_quorum_at = time.monotonic()
-        context.caught_up = self._started_at  # The time before joining doesn't count as lag.
-        self._joining = not context.membership.settled and not context.directory.has_etcd_data()
+        self._context.caught_up = self._started_at  # The time before joining doesn't count as lag.
+        self._joining = not self._context.membership.settled and not self._context.directory.has_etcd_data()
         self._crashes = 0
         self._next_start = 0.0
 

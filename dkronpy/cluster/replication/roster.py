@@ -122,7 +122,7 @@ class Roster:
     # ---- leaving
 
     async def remove(self, name: str) -> None:
-        """Remove a server that is gone, if it is a member. Raises ReplicationError and OutcomeUnknown."""
+        """Remove a server that is gone, if it is a member. Raises ReplicationError and OutcomeUnknownError."""
         context = self._context
         async with self._change_lock:
             etcd_member = next(

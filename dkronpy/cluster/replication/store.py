@@ -164,9 +164,8 @@ class MovableStore(Store):
                 page = await source.list("", after=page.entries[-1].key)
             await copy_changes()
             self._writable.clear()
-            await source.commit(
-                [], [Put(marker_key, b"")]
-            )  # SQLite commits in order, so all others are before this one
+            # SQLite commits in order, so all others are before this one
+            await source.commit([], [Put(marker_key, b"")])
             last_revision = await source.commit([], [Delete(marker_key)])
             await watch_task
             await copy_changes()

@@ -37,7 +37,7 @@ class RpcTlsFiles:
         return f"{self.certificate}, {self.key}, {self.authority}"
 
     def read(self) -> tuple[bytes, bytes, bytes]:
-        """Return the content of the three files. Raises BadCertificate."""
+        """Return the content of the three files. Raises BadCertificateError."""
         return self.certificate.read(), self.key.read(), self.authority.read()
 
 
@@ -51,7 +51,7 @@ class Credentials:
 
 
 def check(files: RpcTlsFiles) -> Credentials:
-    """Read and check the files. Raises BadCertificate."""
+    """Read and check the files. Raises BadCertificateError."""
     try:
         return _validate_files(files)
     except (OSError, ValueError, UnsupportedAlgorithm) as error:
@@ -94,7 +94,7 @@ def _create_contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext
 
 
 def _try_handshake(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
-    """Do a TLS handshake between the two contexts. Raises BadCertificate."""
+    """Do a TLS handshake between the two contexts. Raises BadCertificateError."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)]
     try:
@@ -183,7 +183,7 @@ class Tls(Renewed[Credentials]):
     def __init__(
         self, files: RpcTlsFiles, *, optional: bool = False, now: Callable[[], datetime] = lambda: datetime.now(UTC)
     ) -> None:
-        """Raises BadCertificate."""
+        """Raises BadCertificateError."""
         super().__init__("RPC", files.read, lambda: check(files), now)
         self.optional = optional
 
@@ -217,5 +217,5 @@ class Tls(Renewed[Credentials]):
 
 def load(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> Tls:
     """Load PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities.
-    Raises BadCertificate."""
+    Raises BadCertificateError."""
     return Tls(RpcTlsFiles(certificate, key, authority), optional=optional)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
@@ -46,14 +47,14 @@ class InternalName(StrEnum):
     """This query is dkronpy's own. The answer lists the digests of the removed keys, separated by spaces."""
 
 
+@dataclass(eq=False, repr=False)
 class InternalQueries:
-    """Answers internal queries. `keyring` is None if gossip isn't encrypted."""
+    """Answers internal queries. `_keyring` is None if gossip isn't encrypted."""
 
-    def __init__(self, context: Context, me: str, members: Members, keyring: Keyring | None) -> None:
-        self._context = context
-        self._me = me
-        self._members = members
-        self._keyring = keyring
+    _context: Context
+    _me: str
+    _members: Members
+    _keyring: Keyring | None
 
     def answer(self, query: Query) -> bytes | None:
         """Return this node's answer, or None."""

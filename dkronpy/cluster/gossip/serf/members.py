@@ -90,25 +90,19 @@ class _Intent:
     at: TimeNs
 
 
+@dataclass(eq=False, repr=False)
 class Members:
-    """All members, by name. Calls `refute` when others wrongly report that this node is leaving, and `on_forget` with
+    """All members, by name. Calls `_refute` when others wrongly report that this node is leaving, and `_on_forget` with
     the name of a member that was removed."""
 
-    def __init__(
-        self,
-        context: Context,
-        profile: Profile,
-        me: str,
-        clock: LamportClock,
-        refute: Callable[[], None],
-        on_forget: Callable[[str], None],
-    ) -> None:
-        self._context = context
-        self._profile = profile
-        self._me = me
-        self._clock = clock
-        self._refute = refute
-        self._on_forget = on_forget
+    _context: Context
+    _profile: Profile
+    _me: str
+    _clock: LamportClock
+    _refute: Callable[[], None]
+    _on_forget: Callable[[str], None]
+
+    def __post_init__(self) -> None:
         self._entries: dict[str, Known] = {}
         self._sorted: Sequence[Member] | None = None
         self._intents: dict[str, _Intent] = {}

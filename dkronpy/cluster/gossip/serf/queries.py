@@ -55,25 +55,19 @@ class _OpenQuery:
     answers: dict[str, bytes] = field(default_factory=dict[str, bytes])
 
 
+@dataclass(eq=False, repr=False)
 class Queries:
-    """Sends this node's queries, and responds to incoming ones with the result of `answer`, unless that is None."""
+    """Sends this node's queries, and responds to incoming ones with the result of `_answer`, unless that is None."""
 
-    def __init__(
-        self,
-        context: Context,
-        profile: Profile,
-        swim: Swim,
-        members: Members,
-        clock: LamportClock,
-        answer: Callable[[Query], bytes | None],
-    ) -> None:
-        self._context = context
-        self._profile = profile
-        self._swim = swim
-        self._members = members
-        self._clock = clock
-        self._answer = answer
-        self._recent = Recent[int](clock.time)
+    _context: Context
+    _profile: Profile
+    _swim: Swim
+    _members: Members
+    _clock: LamportClock
+    _answer: Callable[[Query], bytes | None]
+
+    def __post_init__(self) -> None:
+        self._recent = Recent[int](self._clock.time)
         self._open: dict[int, _OpenQuery] = {}
         """This node's open queries, by their Lamport time."""
         self.broadcasts = Broadcasts()

@@ -85,7 +85,6 @@ class Serf:
         self._intents = Broadcasts()
         self._events = Broadcasts()
         self._recent = Recent[PastEvent](clocks.event)
-        self._keyring = keyring
         self._coordinate = LocalCoordinate(rng)
         self._swim = Swim(
             context,
@@ -329,22 +328,3 @@ class Serf:
     def clocks(self) -> Clocks:
         """Return the clocks. Pass them to the constructor after a restart."""
         return Clocks(self._clock.time, self._event_clock.time, self._query_clock.time)
-
-    def stats(self) -> dict[str, str]:
-        """Return serf's statistics, all as text."""
-        members = self._members
-        statistics = {
-            "members": len(members),
-            "failed": members.count(MemberStatus.FAILED),
-            "left": members.count(MemberStatus.LEFT),
-            "health_score": self._swim.awareness.score,
-            "member_time": self._clock.time,
-            "event_time": self._event_clock.time,
-            "query_time": self._query_clock.time,
-            "intent_queue": len(self._intents),
-            "event_queue": len(self._events),
-            "query_queue": len(self.queries.broadcasts),
-            "coordinate_resets": self._coordinate.resets,
-        }
-        encrypted = "true" if self._keyring is not None else "false"
-        return {name: str(value) for name, value in statistics.items()} | {"encrypted": encrypted}

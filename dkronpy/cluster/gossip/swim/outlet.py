@@ -153,24 +153,18 @@ class BroadcastSource(Protocol):
     def has_broadcasts(self) -> bool: ...
 
 
+@dataclass(eq=False, repr=False)
 class Outlet:
-    """Sends messages and broadcasts. `encrypted` says whether to leave room for encryption."""
+    """Sends messages and broadcasts. `_encrypted` says whether to leave room for encryption."""
 
-    def __init__(
-        self,
-        context: Context,
-        profile: Profile,
-        nodes: Nodes,
-        me: str,
-        delegate: BroadcastSource,
-        encrypted: Callable[[], bool],
-    ) -> None:
-        self._context = context
-        self._profile = profile
-        self._nodes = nodes
-        self._me = me
-        self._delegate = delegate
-        self._encrypted = encrypted
+    _context: Context
+    _profile: Profile
+    _nodes: Nodes
+    _me: str
+    _delegate: BroadcastSource
+    _encrypted: Callable[[], bool]
+
+    def __post_init__(self) -> None:
         self._round: Timer | None = None
         self.broadcasts = Broadcasts()
 

@@ -312,9 +312,8 @@ class Swim:
         if alive.incarnation < me.incarnation:
             return
         if address != me.address:
-            if (
-                address != self._other_own_address
-            ):  # probably this node itself before its restart: announce a newer incarnation
+            # probably this node itself before its restart: announce a newer incarnation
+            if address != self._other_own_address:
                 self._other_own_address, me.incarnation = address, alive.incarnation
                 self.announce()
             self._delegate.conflict(me, address)

@@ -31,7 +31,7 @@ _RECORDS_PER_PAGE: Final = 1000
 
 
 class EtcdClient:
-    """Talks to the member at `address`. All calls raise Unavailable."""
+    """Talks to the member at `address`. All calls raise StoreUnavailableError."""
 
     def __init__(self, address: str) -> None:
         self._address = address

@@ -50,9 +50,8 @@ class Detour:
     async def _tunnel(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with asyncio.timeout(5):
-                requested_address = (
-                    (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
-                )  # CONNECT HOST:PORT HTTP/1.1
+                # CONNECT HOST:PORT HTTP/1.1
+                requested_address = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
                 target = urlsplit(self._routes()[f"https://{requested_address}"])
                 target_reader, target_writer = await asyncio.open_connection(target.hostname, target.port)
             writer.write(b"HTTP/1.1 200 OK\r\n\r\n")

@@ -65,24 +65,20 @@ class AppliedPart:
     results: Sequence[Result]
 
 
+@dataclass(eq=False, repr=False)
 class ReplicaFile:
-    """The history file at `path`, which `database` has open. `on_applied` gets the changes that came from the log, and
-    `on_replaced` is called after a copy has replaced the file. Methods raise HistoryError."""
+    """The history file at `_path`, which `_database` has open. `_on_applied` gets the changes that came from the log,
+    and `_on_replaced` is called after a copy has replaced the file. Methods raise HistoryError."""
 
-    def __init__(
-        self,
-        path: Path,
-        database: Database,
-        on_applied: Callable[[Sequence[HistoryChange]], None],
-        on_replaced: Callable[[], None],
-    ) -> None:
-        self._path = path
-        self._database = database
-        self._on_applied = on_applied
-        self._on_replaced = on_replaced
-        self.incoming = Path(f"{path}.copy")
+    _path: Path
+    _database: Database
+    _on_applied: Callable[[Sequence[HistoryChange]], None]
+    _on_replaced: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self.incoming = Path(f"{self._path}.copy")
         """Where a copy of another server's file arrives."""
-        self.choice_marker = Path(f"{path}.chosen")
+        self.choice_marker = Path(f"{self._path}.chosen")
         """An operator creates this file to let the cluster continue with this server's history."""
         self.damage = ""
         """How the file is damaged; empty until damage is found."""

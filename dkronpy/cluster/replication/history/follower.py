@@ -9,6 +9,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
 from dkronpy.cluster.replication.history.file import AppliedPart, ReplicaFile
 from dkronpy.cluster.replication.history.log import RETRY, START, HistoryLog, LogPlace
@@ -32,28 +33,23 @@ REPAIR_PAUSE_FIRST = 5.0
 REPAIR_PAUSE_MAX = 600.0
 
 
+@dataclass(eq=False, repr=False)
 class LogFollower:
-    """Applies the log to the file, and keeps the event `up_to_date` set while the file is complete and current."""
+    """Applies the log to the file, and keeps the event `_up_to_date` set while the file is complete and current."""
 
-    def __init__(
-        self,
-        history_log: HistoryLog,
-        file: ReplicaFile,
-        name: str,
-        peer_addresses: Callable[[], Mapping[str, str]],
-        up_to_date: asyncio.Event,
-    ) -> None:
-        self.log = history_log
-        self._file = file
-        self._name = name
-        self._peer_addresses = peer_addresses
-        self._up_to_date = up_to_date
+    log: HistoryLog
+    _file: ReplicaFile
+    _name: str
+    _peer_addresses: Callable[[], Mapping[str, str]]
+    _up_to_date: asyncio.Event
+
+    def __post_init__(self) -> None:
         self._position: LogPlace | None = None
         """The file's position in the log. It is None if unknown, or if the log does not continue from there."""
         self._behind_since: float | None = None
         self._copying = False
         self._follows = False
-        self._resync = FileRenewal(history_log, file, peer_addresses, self._report_progress)
+        self._resync = FileRenewal(self.log, self._file, self._peer_addresses, self._report_progress)
         self._next_repair = 0.0
         self._repair_backoff = Backoff(REPAIR_PAUSE_FIRST, REPAIR_PAUSE_MAX)
         self._repair_error = ""

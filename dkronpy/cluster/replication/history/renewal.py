@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import partial
 
 from dkronpy.cluster.replication.history.entries import digest
@@ -15,20 +16,16 @@ from dkronpy.storage.history.contract import HistoryDamaged, HistoryError
 log = logging.getLogger(__name__)
 
 
+@dataclass(eq=False, repr=False)
 class FileRenewal:
     """Replaces a file that is damaged, has diverged or is too far behind. Methods raise HistoryError and StoreError."""
 
-    def __init__(
-        self,
-        history_log: HistoryLog,
-        file: ReplicaFile,
-        peer_addresses: Callable[[], Mapping[str, str]],
-        on_progress: Callable[[str], None],
-    ) -> None:
-        self._log = history_log
-        self._file = file
-        self._peer_addresses = peer_addresses
-        self._on_progress = on_progress
+    _log: HistoryLog
+    _file: ReplicaFile
+    _peer_addresses: Callable[[], Mapping[str, str]]
+    _on_progress: Callable[[str], None]
+
+    def __post_init__(self) -> None:
         self.gap = 0
         """The number of an entry that the log has lost. A file needs to have it already."""
         self._has_asked_operator = False

@@ -282,7 +282,7 @@ async def test_a_resumed_node_first_reads_waiting_datagrams(tmp_path: Path, acts
             await eventually(enough)
             loop.remove_reader(other)
         assert node.gossip._serf._swim.nodes["other"].state is NodeState.ALIVE
-        assert node.gossip.stats()["health_score"] == "0"
+        assert node.gossip._serf._swim.awareness.score == 0
 
 
 async def test_a_node_answers_while_its_process_is_busy(tmp_path: Path) -> None:

@@ -481,26 +481,11 @@ def test_an_unreadable_vote_does_not_count_for_this_node() -> None:
 # ---- damaged input
 
 
-def test_statistics_have_the_names_of_serf() -> None:
-    node = Node(peers=3, keyring=Keyring([bytes(16)]))
-    node.serf.handle(Dead(1, "n1", "n2"), ME)
-    node.serf.handle(Dead(1, "n2", "n2"), ME)
+def test_each_lamport_clock_follows_its_own_messages() -> None:
+    node = Node(peers=3)
     node.serf.event("e", b"")
     node.says(query(ltime=40), LeaveIntent(50, "n3"))
-    assert node.serf.stats() == {
-        "members": "4",
-        "failed": "1",
-        "left": "1",
-        "health_score": "0",
-        "member_time": "51",
-        "event_time": "2",
-        "query_time": "41",
-        "intent_queue": "1",
-        "event_queue": "1",
-        "query_queue": "1",
-        "coordinate_resets": "0",
-        "encrypted": "true",
-    }
+    assert node.serf.clocks() == Clocks(member=51, event=2, query=41)
 
 
 def test_answers_to_pings_carry_the_coordinate() -> None:
