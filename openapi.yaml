@@ -41,1690 +41,742 @@ tags:
   - {name: cluster, description: "Nodes, settings, health and events."}
 
 paths:
-  /health:
-    get:
-      tags: [cluster]
-      operationId: health
-      x-needs: nothing
-      summary: The server's health, and the leader. For people and alerts; needs no token.
-      security: [{}]
-      responses:
-        "200":
-          description: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}
-        "503":
-          description: Something needs attention; `issues` says what.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /readiness:
-    get:
-      tags: [cluster]
-      operationId: readiness
-      x-needs: nothing
-      summary: Whether this server accepts requests. For load balancers; needs no token.
-      security: [{}]
-      responses:
-        "200":
-          description: The server is ready. While the store is unavailable, it handles reads from its copy and rejects writes.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Readiness"}}}
-        "503":
-          description: The server is stopping.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Readiness"}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /liveness:
-    get:
-      tags: [cluster]
-      operationId: liveness
-      x-needs: nothing
-      summary: Whether this server is alive. If it does not respond, restart it. Needs no token.
-      security: [{}]
-      responses:
-        "200":
-          description: It is running.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Liveness"}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /metrics:
-    get:
-      tags: [cluster]
-      operationId: metrics
-      x-needs: view-all
-      summary: The metrics in Prometheus' text format.
-      responses:
-        "200":
-          description: The metrics.
-          content: {text/plain: {schema: {type: string}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /debug/vars:
-    get:
-      tags: [cluster]
-      operationId: debugVariables
-      x-needs: view-all
-      summary: The variables that Dkron publishes by Go's expvar, for monitors that read them.
-      responses:
-        "200":
-          description: The variables.
-          content: {application/json: {schema: {$ref: "#/components/schemas/DebugVariables"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
+  # Written by .ci/shapes.py: don't edit from here
   /:
     get:
-      tags: [cluster]
       operationId: root
       x-needs: sign-in
+      tags: [cluster]
       summary: A summary of the node. Browsers, which accept `text/html`, are redirected to the dashboard.
-      responses: &indexResponses
-        "200":
-          description: The node. All values are strings.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Index"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1:
-    get:
-      tags: [cluster]
-      operationId: index
-      x-needs: sign-in
-      summary: The node in short.
-      responses: *indexResponses
-
-  /v1/:
-    get:
-      tags: [cluster]
-      operationId: indexWithSlash
-      x-needs: sign-in
-      summary: The node in short, for clients of Dkron.
-      responses: *indexResponses
-
-  /v1/openapi.yaml:
-    get:
-      tags: [cluster]
-      operationId: openapi
-      x-needs: sign-in
-      summary: This document.
       responses:
-        "200":
-          description: The document.
-          content: {application/yaml: {schema: {}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/whoami:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Index'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /debug/vars:
     get:
+      operationId: debugVariables
+      x-needs: view-all
       tags: [cluster]
-      operationId: whoami
-      x-needs: sign-in
-      summary: Who sent the request, and what their roles allow.
-      parameters:
-        - {name: job, in: query, schema: {type: string}, description: "The name of a job, which may be a deleted or a new one."}
+      summary: The variables that Dkron publishes by Go's expvar, for monitors that read them.
       responses:
-        "200":
-          description: The user.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Caller"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/sign-in:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DebugVariables'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /health:
     get:
-      tags: [access]
-      operationId: signInOffer
+      operationId: health
       x-needs: nothing
-      summary: How people can sign in to the dashboard. Needs no token.
-      security: [{}]
+      tags: [cluster]
+      summary: The server's health, and the leader. For people and alerts; needs no token.
+      security:
+      - {}
       responses:
-        "200":
-          description: What the dashboard offers.
-          content: {application/json: {schema: {$ref: "#/components/schemas/SignIn"}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/sign-in/start:
+        '200':
+          description: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Health'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503':
+          description: Something needs attention; `issues` says what.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Health'}
+  /liveness:
     get:
-      tags: [access]
-      operationId: startSignIn
+      operationId: liveness
       x-needs: nothing
-      summary: Send a browser to the identity provider. Needs no token.
-      security: [{}]
-      parameters:
-        - {name: page, in: query, schema: {type: string}}
+      tags: [cluster]
+      summary: Whether this server is alive. If it does not respond, restart it. Needs no token.
+      security:
+      - {}
       responses:
-        "302": {description: To the provider.}
-        "400": &notSignedIn
-          description: A page that says why nobody is signed in.
-          content: {text/html: {schema: {type: string}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "502": &providerDown
-          description: A page that says that the identity provider does not answer.
-          content: {text/html: {schema: {type: string}}}
-
-  /v1/sign-in/callback:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Liveness'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /metrics:
     get:
-      tags: [access]
-      operationId: finishSignIn
+      operationId: metrics
+      x-needs: view-all
+      tags: [cluster]
+      summary: The metrics in Prometheus' text format.
+      responses:
+        '200':
+          description: OK.
+          content:
+            text/plain:
+              schema: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /readiness:
+    get:
+      operationId: readiness
       x-needs: nothing
-      summary: Begin a session for a browser that comes back from the identity provider. Needs no token.
-      security: [{}]
-      parameters:
-        - {name: code, in: query, schema: {type: string}}
-        - {name: state, in: query, schema: {type: string}}
+      tags: [cluster]
+      summary: Whether this server accepts requests. For load balancers; needs no token.
+      security:
+      - {}
       responses:
-        "302": {description: To the dashboard.}
-        "400": *notSignedIn
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "502": *providerDown
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/sign-in/ended:
-    post:
-      tags: [access]
-      operationId: endedAtProvider
+        '200':
+          description: The server is ready. While the store is unavailable, it handles reads from its copy and rejects writes.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Readiness'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503':
+          description: The server is stopping.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Readiness'}
+  /take/{job}/{token}:
+    get:
+      operationId: askTakeLink
       x-needs: nothing
-      summary: End the sessions of somebody who has signed out at the identity provider (OpenID Connect Back-Channel Logout).
-      security: [{}]
-      requestBody:
-        content:
-          application/x-www-form-urlencoded:
-            schema: {type: object, required: [logout_token], properties: {logout_token: {type: string}}}
-      responses:
-        "200":
-          description: How many sessions there were.
-          content: {application/json: {schema: {$ref: "#/components/schemas/EndedSessions"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/sign-out:
-    post:
-      tags: [access]
-      operationId: signOut
-      x-needs: sign-in
-      summary: End the session of the browser that sends this.
-      responses:
-        "200":
-          description: Where the browser also ends its session at the identity provider; null if that has no such page.
-          content: {application/json: {schema: {$ref: "#/components/schemas/SignedOut"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/sessions:
-    get:
-      tags: [access]
-      operationId: sessions
-      x-needs: admin
-      summary: The sessions of people who have signed in at the identity provider, newest first.
-      responses:
-        "200":
-          description: Those that have not ended.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Session"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/sessions/{session}:
-    delete:
-      tags: [access]
-      operationId: endSession
-      x-needs: admin
-      summary: End a session.
+      tags: [notifications]
+      summary: The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no token.
+      security:
+      - {}
       parameters:
-        - {name: session, in: path, required: true, schema: {type: string, minLength: 1}}
-      responses:
-        "200":
-          description: The session, as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Session"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/people/{person}:
-    delete:
-      tags: [access]
-      operationId: endPerson
-      x-needs: admin
-      summary: End the sessions and signed links of somebody who leaves, and revoke the token of their name.
-      parameters:
-        - {name: person, in: path, required: true, schema: {type: string, minLength: 1}, description: The name under which their changes are recorded.}
-      responses:
-        "200":
-          description: What has ended, and what they may still have.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Leaver"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/overview:
-    get:
-      tags: [cluster]
-      operationId: overview
-      x-needs: view
-      summary: The cluster's health, running executions, the last day's problems, and upcoming fires.
-      responses:
-        "200":
-          description: The overview, as this server sees it.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/period:
-    get:
-      tags: [cluster]
-      operationId: period
-      x-needs: view
-      summary: What happened in a period, and which jobs are still broken.
-      description: |
-        Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no longer keep all
-        successes of a frequent job; those of the last day are counted nevertheless. An answer may be five seconds old.
-      parameters:
-        - {name: since, in: query, description: "Earliest group, as a time. Default: 24 hours before `until`.", schema: {type: string, format: date-time}}
-        - {name: until, in: query, description: "Latest group, as a time. Default: the end of this minute.", schema: {type: string, format: date-time}}
-        - name: worst_first
-          in: query
-          description: >-
-            Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or silenced it; it fails or
-            doesn't run, and is not just late or slow; it blocks more jobs; it has been broken for longer.
-          schema: {type: boolean, default: false}
-      responses:
-        "200":
-          description: The period.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Period"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/nodes:
-    get:
-      tags: [cluster]
-      operationId: nodes
-      x-needs: sign-in
-      summary: The nodes, with the number of executions on each.
-      parameters:
-        - name: tags
-          in: query
-          style: deepObject
-          explode: true
-          description: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
-          schema: {type: object, additionalProperties: {type: string}}
-        - name: executor
-          in: query
-          description: Leaves out the nodes whose limits forbid jobs with this executor.
-          schema: {type: string}
-        - name: su
-          in: query
-          description: With `executor=shell`, the job's user. The default is the agent's user.
-          schema: {type: string}
-      responses:
-        "200":
-          description: The nodes, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Node"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/nodes/{node}:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    delete:
-      tags: [cluster]
-      operationId: removeNode
-      x-needs: admin
-      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
-      responses:
-        "204":
-          description: The node is removed.
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-    get:
-      tags: [cluster]
-      operationId: node
-      x-needs: sign-in
-      summary: A node, and the jobs that can run on it.
-      parameters:
-        - {name: limit, in: query, description: Of the jobs., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-      responses:
-        "200":
-          description: The node.
-          content: {application/json: {schema: {$ref: "#/components/schemas/NodeWithJobs"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/nodes/{node}/impact:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    get:
-      tags: [cluster]
-      operationId: nodeImpact
-      x-needs: sign-in
-      summary: The jobs that have no node, or fewer, while this one is drained, down or gone.
-      parameters:
-        - {name: limit, in: query, description: Of each list., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-      responses:
-        "200":
-          description: The jobs. They are the same whether the node is in service or not.
-          content: {application/json: {schema: {$ref: "#/components/schemas/NodeImpact"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/leader:
-    get:
-      tags: [cluster]
-      operationId: leader
-      x-needs: sign-in
-      summary: The leader.
-      responses:
-        "200":
-          description: The leader.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/isleader:
-    get:
-      tags: [cluster]
-      operationId: isLeader
-      x-needs: sign-in
-      summary: Whether this node is the leader.
-      responses:
-        "200":
-          description: It does.
-          content: {application/json: {schema: {type: string, enum: ["I am a leader"]}}}
-        "404":
-          description: It does not.
-          content: {application/json: {schema: {type: string, enum: ["I am a follower"]}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/members:
-    get:
-      tags: [cluster]
-      operationId: members
-      x-needs: sign-in
-      summary: All known nodes.
-      responses:
-        "200":
-          description: The members.
-          headers: {X-Total-Count: {$ref: "#/components/headers/TotalCount"}}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Member"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/nodes/{node}/drain:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    post:
-      tags: [cluster]
-      operationId: drain
-      x-needs: admin
-      summary: Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same node.
-      responses:
-        "200":
-          description: The node.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/nodes/{node}/leave:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    post:
-      tags: [cluster]
-      operationId: dismiss
-      x-needs: admin
-      summary: Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
-      responses:
-        "200":
-          description: The node has agreed to leave.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409":
-          description: The node is not running, or does not answer.
-          content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/nodes/{node}/undrain:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    post:
-      tags: [cluster]
-      operationId: undrain
-      x-needs: admin
-      summary: Stop draining a node.
-      responses:
-        "200":
-          description: The node.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/groups:
-    get:
-      tags: [groups]
-      operationId: groups
-      x-needs: sign-in
-      summary: All concurrency groups that are defined or that jobs name.
-      responses:
-        "200":
-          description: The groups, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/ConcurrencyGroup"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/groups/{group}:
-    parameters:
-      - name: group
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
         in: path
         required: true
-        schema: {type: string, pattern: "^[- A-Za-z0-9_+.:@]{1,64}$"}
-    get:
-      tags: [groups]
-      operationId: group
-      x-needs: sign-in
-      summary: A concurrency group, the runs that hold its places, and those that wait.
-      responses:
-        "200":
-          description: The group.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ConcurrencyGroup"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [groups]
-      operationId: defineGroup
-      x-needs: edit-all
-      summary: Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the places that they hold.
-      parameters:
-        - $ref: "#/components/parameters/Take"
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                name: {type: string, nullable: true, description: "If given, the name in the path."}
-                max: {type: integer, minimum: 1, maximum: 100000, default: 1}
-                description: {type: string, nullable: true, maxLength: 1000}
-      responses:
-        "200":
-          description: The group, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ConcurrencyGroup"}}}
-        "201":
-          description: The new group.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ConcurrencyGroup"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [groups]
-      operationId: undefineGroup
-      x-needs: edit-all
-      summary: Delete a concurrency group. If jobs still name it, it allows one run.
-      parameters:
-        - $ref: "#/components/parameters/Take"
-      responses:
-        "200":
-          description: The group as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ConcurrencyGroup"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/roles:
-    get:
-      tags: [access]
-      operationId: roles
-      x-needs: sign-in
-      summary: The roles. Only administrators see those that neither are built in nor are their own.
-      responses:
-        "200":
-          description: The roles, the built-in ones first.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Role"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/roles/{role}:
-    parameters:
-      - name: role
-        in: path
-        required: true
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    get:
-      tags: [access]
-      operationId: role
-      x-needs: sign-in
-      summary: A role.
-      responses:
-        "200":
-          description: The role.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Role"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [access]
-      operationId: putRole
-      x-needs: admin
-      summary: Create or replace a role. It counts at once for everybody who has it.
-      requestBody:
-        content: {application/json: {schema: {$ref: "#/components/schemas/RoleFields"}}}
-      responses:
-        "200":
-          description: The role, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Role"}}}
-        "201":
-          description: The new role.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Role"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [access]
-      operationId: deleteRole
-      x-needs: admin
-      summary: Delete a role that no token has.
-      responses:
-        "200":
-          description: The role as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Role"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/tokens:
-    get:
-      tags: [access]
-      operationId: tokens
-      x-needs: admin
-      summary: The tokens that administrators have made. Those of the token file are not among them.
-      responses:
-        "200":
-          description: The tokens, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Token"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [access]
-      operationId: createToken
-      x-needs: admin
-      summary: Make a token. Only this answer has its text.
-      description: A server that lets everybody in makes no tokens, because they would protect nothing.
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [name, roles]
-              properties:
-                name: {type: string, pattern: "^[a-z0-9_-]{1,64}$", description: The name under which the token's changes are recorded.}
-                roles: {type: array, minItems: 1, maxItems: 20, items: {type: string}}
-                expires_at: {type: string, format: date-time, nullable: true, description: "Default: never."}
-                expires_in: {type: string, nullable: true, description: "Instead of `expires_at`, a duration such as `90d`."}
-      responses:
-        "201":
-          description: The token.
-          content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/tokens/{token}:
-    parameters:
+        schema: {type: string, minLength: 1}
       - name: token
         in: path
         required: true
-        description: The token's name.
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    delete:
-      tags: [access]
-      operationId: revokeToken
-      x-needs: admin
-      summary: Revoke a token. Its next request gets a 401 that says so, and its signed links end.
+        schema: {type: string, minLength: 1}
       responses:
-        "200":
-          description: The token as it was, with the links that have ended.
-          content: {application/json: {schema: {$ref: "#/components/schemas/RevokedToken"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/raft/peers:
-    get:
-      tags: [cluster]
-      operationId: peers
-      x-needs: sign-in
-      summary: The servers that elect the leader, as seen by this one.
-      responses:
-        "200":
-          description: The servers, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Peer"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/store:
-    get:
-      tags: [cluster]
-      operationId: store
-      x-needs: view-all
-      summary: The kind of store, and the servers that keep an embedded one.
-      responses:
-        "200":
-          description: The store, as this server sees it.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ClusterStore"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/join-command:
-    get:
-      tags: [cluster]
-      operationId: joinCommand
-      x-needs: admin
-      summary: The command line that starts another node. It has the cluster's key, so the request is audited.
-      parameters:
-        - name: agent
-          in: query
-          description: For a node that only runs jobs, instead of a server.
-          schema: {type: boolean}
-      responses:
-        "200":
-          description: The command line, and what else the node needs.
-          content: {application/json: {schema: {$ref: "#/components/schemas/JoinCommand"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/untagged:
-    get:
-      tags: [cluster]
-      operationId: untagged
-      x-needs: view-all
-      summary: The jobs that run more than once when a cluster of one node grows, because they have no tags.
-      responses:
-        "200":
-          description: The jobs, by name.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Untagged"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [cluster]
-      operationId: chooseForUntagged
-      x-needs: admin
-      summary: Choose where these jobs run. That ends the alarm `untagged`.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [run_on]
-              properties:
-                run_on:
-                  type: string
-                  enum: [one, all]
-                  description: "`one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node."
-                jobs:
-                  type: array
-                  nullable: true
-                  items: {type: string}
-                  description: With `one`, change only these jobs. They may be any without tags.
-      responses:
-        "200":
-          description: What was done. Repeat the request while `more` is true.
-          content: {application/json: {schema: {$ref: "#/components/schemas/UntaggedChoice"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/keyring:
-    get:
-      tags: [cluster]
-      operationId: listKeys
-      x-needs: admin
-      summary: The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`.
-      responses:
-        "200":
-          description: The keys.
-          content: {application/json: {schema: {$ref: "#/components/schemas/KeyReport"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/NoKeyring"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/keyring/install:
-    post:
-      tags: [cluster]
-      operationId: installKey
-      x-needs: admin
-      summary: Install a key on all nodes, so that they can decrypt with it.
-      requestBody: {$ref: "#/components/requestBodies/Key"}
-      responses:
-        "200":
-          description: The result. Unless `complete` is true, repeat the request.
-          content: {application/json: {schema: {$ref: "#/components/schemas/KeyReport"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/NoKeyring"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/keyring/use:
-    post:
-      tags: [cluster]
-      operationId: useKey
-      x-needs: admin
-      summary: Make all nodes encrypt with an installed key.
-      requestBody: {$ref: "#/components/requestBodies/Key"}
-      responses:
-        "200":
-          description: The result. Unless `complete` is true, repeat the request.
-          content: {application/json: {schema: {$ref: "#/components/schemas/KeyReport"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/NoKeyring"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/keyring/remove:
-    post:
-      tags: [cluster]
-      operationId: removeKey
-      x-needs: admin
-      summary: Remove a key from all nodes. It must not be in use.
-      requestBody: {$ref: "#/components/requestBodies/Key"}
-      responses:
-        "200":
-          description: The result. Unless `complete` is true, repeat the request.
-          content: {application/json: {schema: {$ref: "#/components/schemas/KeyReport"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/NoKeyring"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/leave:
-    post:
-      tags: [cluster]
-      operationId: leave
-      x-needs: admin
-      summary: Make this node leave the cluster and stop.
-      responses:
-        "200":
-          description: The node is leaving. These members remain.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Member"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/drill:
-    post:
-      tags: [cluster]
-      operationId: drill
-      x-needs: admin
-      summary: Kill or freeze the leader's agent in about three seconds. It comes back by itself.
-      description: >-
-        Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three minutes.
-        The status is 409 if the cluster has no other server, is unhealthy or paused, or if a drill is under way.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [fault]
-              additionalProperties: false
-              properties:
-                fault: {$ref: "#/components/schemas/DrillFault"}
-                duration: {type: string, nullable: true, description: "How long a freeze lasts, from 1s to 30s. Default: 10s."}
-                node: {type: string, nullable: true, description: The server that must be the leader.}
-                dry_run: {type: boolean, nullable: true, description: Only say what would happen.}
-      responses:
-        "200":
-          description: What happens.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Drill"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    get:
-      tags: [cluster]
-      operationId: drillResult
-      x-needs: admin
-      summary: What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
-      responses:
-        "200":
-          description: The drill is over.
-          content: {application/json: {schema: {$ref: "#/components/schemas/DrillResult"}}}
-        "204":
-          description: It is not over yet. Ask again.
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/comparisons/refresh:
-    post:
-      tags: [jobs]
-      operationId: refreshComparisons
-      x-needs: view
-      summary: Have the leader ask the old schedulers now, instead of within 30 seconds.
-      description: Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one look.
-      responses:
-        "200":
-          description: How it went.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Refresh"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/settings:
-    get:
-      tags: [cluster]
-      operationId: settings
-      x-needs: view-all
-      summary: The settings of the whole cluster.
-      responses:
-        "200":
-          description: The settings.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ClusterSettings"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [cluster]
-      operationId: putSettings
-      x-needs: admin
-      summary: Replace the settings of the whole cluster. They apply to all executions that start from now on.
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                env:
-                  type: object
-                  nullable: true
-                  maxProperties: 100
-                  additionalProperties: {type: string, maxLength: 1000}
-                  description: The environment of every run. Variables of the job or the trigger override it.
-                timezone:
-                  type: string
-                  nullable: true
-                  description: The IANA name of the time zone of jobs that name none, from the next second on. Without it, the zone stays. With it, `env` stays if it is left out.
-      responses:
-        "200":
-          description: The settings, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ClusterSettings"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/executors:
-    get:
-      tags: [jobs]
-      operationId: executors
-      x-needs: sign-in
-      summary: The executors that jobs can have, with their options and the nodes that can run them.
-      responses:
-        "200":
-          description: The executors, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Executor"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/executors/{executor}:
-    parameters:
-      - {name: executor, in: path, required: true, description: "The executor's name, such as `shell`.", schema: {type: string, minLength: 1}}
-    get:
-      tags: [jobs]
-      operationId: executor
-      x-needs: sign-in
-      summary: An executor.
-      responses:
-        "200":
-          description: The executor.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Executor"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/retention:
-    get:
-      tags: [cluster]
-      operationId: retention
-      x-needs: view
-      summary: How much the history keeps of each job, unless the job has limits of its own.
-      responses:
-        "200":
-          description: The limits.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Retention"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/sources:
-    get:
-      tags: [jobs]
-      operationId: sources
-      x-needs: view-all
-      summary: This server's job directory and its state.
-      responses:
-        "200":
-          description: A list with the directory, or an empty list.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Source"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/pause:
-    get:
-      tags: [cluster]
-      operationId: paused
-      x-needs: sign-in
-      summary: Whether all scheduling is paused.
-      responses:
-        "200":
-          description: The pause.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Pause"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [cluster]
-      operationId: pause
-      x-needs: admin
-      summary: Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing changes.
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              nullable: true
-              properties: {reason: {type: string, maxLength: 1000, nullable: true}}
-      responses:
-        "200":
-          description: The pause.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Pause"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/unpause:
-    post:
-      tags: [cluster]
-      operationId: unpause
-      x-needs: admin
-      summary: End the pause. Fires that were due during the pause are recorded as skipped.
-      responses:
-        "200":
-          description: The pause has ended.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Pause"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/standby:
-    get:
-      tags: [cluster]
-      operationId: standby
-      x-needs: sign-in
-      summary: Whether this cluster schedules or stands by for another one.
-      description: A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start runs.
-      responses:
-        "200":
-          description: The role of this cluster.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/standby/promote:
-    post:
-      tags: [cluster]
-      operationId: promote
-      x-needs: admin
-      summary: Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
-      parameters:
-        - name: force
-          in: query
-          description: Take over even if the other cluster answers but can't be stopped.
-          schema: {type: boolean}
-      responses:
-        "200":
-          description: This cluster schedules, or is still `switching`.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/standby/follow:
-    post:
-      tags: [cluster]
-      operationId: followOther
-      x-needs: admin
-      summary: Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`.
-      responses:
-        "200":
-          description: This cluster stands by.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/standby/exchange:
-    post:
-      tags: [cluster]
-      operationId: exchange
-      x-needs: admin
-      summary: Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes over.
-      requestBody:
-        required: true
-        content: {application/json: {schema: {type: object}}}
-      responses:
-        "200":
-          description: The role of this cluster, and its records. Secrets are encrypted.
-          content: {application/json: {schema: {type: object}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs:
-    get:
-      tags: [jobs]
-      operationId: listJobs
-      x-needs: view
-      summary: All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
-      parameters:
-        - {$ref: "#/components/parameters/q"}
-        - {$ref: "#/components/parameters/search"}
-        - {$ref: "#/components/parameters/status"}
-        - {$ref: "#/components/parameters/disabled"}
-        - {$ref: "#/components/parameters/shadow"}
-        - {$ref: "#/components/parameters/counterpart"}
-        - {$ref: "#/components/parameters/outage"}
-        - {$ref: "#/components/parameters/flapping"}
-        - {$ref: "#/components/parameters/running"}
-        - {$ref: "#/components/parameters/waiting"}
-        - {$ref: "#/components/parameters/owner"}
-        - {$ref: "#/components/parameters/group"}
-        - {$ref: "#/components/parameters/calendar"}
-        - {$ref: "#/components/parameters/tags"}
-        - {$ref: "#/components/parameters/metadata"}
-        - name: by
-          in: query
-          description: "How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
-            `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`."
-          schema: {type: string}
-        - {name: folder, in: query, description: "With `by`: only jobs in this folder. If empty, jobs that are in none.", schema: {type: string}}
-        - name: _sort
-          in: query
-          schema:
-            type: string
-            default: name
-            enum: [id, name, displayname, schedule, timezone, owner, executor, disabled, status, success_count, error_count,
-                   last_success, last_error, next]
-        - {$ref: "#/components/parameters/OrderAscending"}
-        - {name: _start, in: query, description: "First job of the slice, counted from 0.", schema: {type: integer, minimum: 0, maximum: 9007199254740992}}
-        - {name: _end, in: query, description: "The slice ends before this job.", schema: {type: integer, minimum: 0, maximum: 9007199254740992}}
-      responses:
-        "200":
-          description: The jobs.
-          headers: {X-Total-Count: {$ref: "#/components/headers/TotalCount"}}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Job"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [jobs]
-      operationId: createJob
-      x-needs: edit
-      summary: Create or replace a job. A replaced job keeps its counters and dependents.
-      description: |
-        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in `warnings`.
-        With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
-      parameters:
-        - {$ref: "#/components/parameters/IdempotencyKey"}
-        - {$ref: "#/components/parameters/Take"}
-        - {$ref: "#/components/parameters/RunOnCreate"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      requestBody: {$ref: "#/components/requestBodies/Job"}
-      responses:
-        "201": {$ref: "#/components/responses/JobWritten"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    patch:
-      tags: [jobs]
-      operationId: patchNamedJob
-      x-needs: edit
-      summary: Merge the body into the job that it names (RFC 7396), or create the job.
-      parameters:
-        - {$ref: "#/components/parameters/IdempotencyKey"}
-        - {$ref: "#/components/parameters/Take"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      requestBody: {$ref: "#/components/requestBodies/Job"}
-      responses:
-        "200": {$ref: "#/components/responses/JobWritten"}
-        "201": {$ref: "#/components/responses/JobWritten"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/folders:
-    get:
-      tags: [jobs]
-      operationId: listFolders
-      x-needs: view
-      summary: The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
-      parameters:
-        - name: by
-          in: query
-          description: "How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
-            `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`."
-          explode: true
-          schema: {type: array, minItems: 1, items: {type: string}, default: [name]}
-        - {$ref: "#/components/parameters/q"}
-        - {$ref: "#/components/parameters/search"}
-        - {$ref: "#/components/parameters/status"}
-        - {$ref: "#/components/parameters/disabled"}
-        - {$ref: "#/components/parameters/shadow"}
-        - {$ref: "#/components/parameters/counterpart"}
-        - {$ref: "#/components/parameters/outage"}
-        - {$ref: "#/components/parameters/flapping"}
-        - {$ref: "#/components/parameters/running"}
-        - {$ref: "#/components/parameters/waiting"}
-        - {$ref: "#/components/parameters/owner"}
-        - {$ref: "#/components/parameters/group"}
-        - {$ref: "#/components/parameters/calendar"}
-        - {$ref: "#/components/parameters/tags"}
-        - {$ref: "#/components/parameters/metadata"}
-      responses:
-        "200":
-          description: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none.
+        '200':
+          description: OK.
           content:
-            application/json:
-              schema:
-                type: object
-                additionalProperties: {type: array, items: {$ref: "#/components/schemas/Folder"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/zones:
-    get:
-      tags: [jobs]
-      operationId: listZones
-      x-needs: view
-      summary: The time zones of all jobs that have one of their own.
-      responses:
-        "200":
-          description: IANA names, by job.
-          content: {application/json: {schema: {type: object, additionalProperties: {type: string}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: getJob
-      x-needs: view
-      summary: A job.
-      responses:
-        "200":
-          description: The job.
-          headers: {ETag: {$ref: "#/components/headers/ETag"}}
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [jobs]
-      operationId: replaceJob
-      x-needs: edit
-      summary: Create or replace the job. The body must not contain another name.
-      parameters:
-        - {$ref: "#/components/parameters/IdempotencyKey"}
-        - {$ref: "#/components/parameters/Take"}
-        - {$ref: "#/components/parameters/RunOnCreate"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      requestBody: {$ref: "#/components/requestBodies/JobChange"}
-      responses:
-        "200": {$ref: "#/components/responses/JobWritten"}
-        "201": {$ref: "#/components/responses/JobWritten"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    patch:
-      tags: [jobs]
-      operationId: patchJob
-      x-needs: edit
-      summary: Merge the body into the job (RFC 7396). null resets a field to its default.
-      parameters:
-        - {$ref: "#/components/parameters/IdempotencyKey"}
-        - {$ref: "#/components/parameters/Take"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      requestBody: {$ref: "#/components/requestBodies/JobChange"}
-      responses:
-        "200": {$ref: "#/components/responses/JobWritten"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [jobs]
-      operationId: deleteJob
-      x-needs: edit
-      summary: Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted.
-      parameters:
-        - {$ref: "#/components/parameters/Take"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      responses:
-        "200":
-          description: The deleted job.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    post:
-      tags: [jobs]
-      operationId: runJobShort
-      x-needs: run
-      summary: Same as `/v1/jobs/{job}/run`.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      requestBody: {$ref: "#/components/requestBodies/Run"}
-      responses: &runResponses
-        "200":
-          description: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a leader.
-          headers:
-            Location: {schema: {type: string}}
+            text/html:
+              schema: {type: string}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: The link is incomplete or wrong.
           content:
-            application/json:
-              schema:
-                allOf:
-                  - {$ref: "#/components/schemas/Job"}
-                  - type: object
-                    required: [run]
-                    properties:
-                      run: {$ref: "#/components/schemas/Run"}
-                      warnings: {$ref: "#/components/schemas/Warnings"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/run:
-    parameters: [{$ref: "#/components/parameters/Job"}]
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410':
+          description: The failure is over, or the link has expired.
+          content:
+            text/html:
+              schema: {type: string}
+        '421': {$ref: '#/components/responses/Misdirected'}
     post:
-      tags: [jobs]
-      operationId: runJob
-      x-needs: run
-      summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      requestBody: {$ref: "#/components/requestBodies/Run"}
-      responses: *runResponses
-
-  /v1/jobs/{job}/runs/{run}:
-    parameters: [{$ref: "#/components/parameters/Job"}, {$ref: "#/components/parameters/Run"}]
-    get:
-      tags: [executions]
-      operationId: getRun
-      x-needs: view
-      summary: How far a run has come, and its executions. Every run is found from the moment it is triggered.
-      description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used again.
+      operationId: useTakeLink
+      x-needs: nothing
+      tags: [notifications]
+      summary: Take the failure for 4 hours. Needs no token.
+      security:
+      - {}
       parameters:
-        - {$ref: "#/components/parameters/LastLine"}
-        - {$ref: "#/components/parameters/OutputSizeLimit"}
-      responses:
-        "200":
-          description: The run.
-          content: {application/json: {schema: {$ref: "#/components/schemas/RunResult"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/triggers:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: jobTriggers
-      x-needs: view
-      summary: A job's triggers whose runs have not started, the earliest first.
-      responses:
-        "200": &triggerList
-          description: The triggers whose runs have not started.
-          headers:
-            X-Total-Count: {$ref: "#/components/headers/TotalCount"}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Trigger"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/triggers/{group}:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - name: group
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
         in: path
         required: true
-        description: The run's `run_id`.
-        schema: {$ref: "#/components/schemas/RunId"}
-    delete:
-      tags: [jobs]
-      operationId: cancelTrigger
-      x-needs: run
-      summary: Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
+        schema: {type: string, minLength: 1}
+      - name: token
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema:
+              type: object
+              properties:
+                name: {type: string, description: Who takes it. The first 60 characters count.}
       responses:
-        "200":
-          description: The cancelled trigger.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Trigger"}}}
-        "202":
-          description: The leader has not cancelled it yet.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Trigger"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/triggers:
+        '200':
+          description: A page that confirms it.
+          content:
+            text/html:
+              schema: {type: string}
+        '400':
+          description: There are too many silences.
+          content:
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: The link is incomplete or wrong.
+          content:
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The failure has just ended, or this cluster stands by.
+          content:
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '410':
+          description: The failure is over, or the link has expired.
+          content:
+            text/html:
+              schema: {type: string}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503':
+          description: The store is unavailable.
+          content:
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '507':
+          description: The store is full.
+          content:
+            text/html:
+              schema: {type: string}
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+  /v1:
     get:
-      tags: [jobs]
-      operationId: triggers
-      x-needs: view
-      summary: The triggers of all jobs whose runs have not started, the earliest first.
+      operationId: index
+      x-needs: sign-in
+      tags: [cluster]
+      summary: A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash.
       responses:
-        "200": *triggerList
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Index'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/:
+    get:
+      operationId: indexWithSlash
+      x-needs: sign-in
+      tags: [cluster]
+      summary: A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Index'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/activity:
+    get:
+      operationId: activity
+      x-needs: view
+      tags: [cluster]
+      summary: Who did or tried what, when and from where, newest first.
+      description: '`retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included. Callers
+        whose roles cover only some jobs get the acts on these.'
+      parameters:
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      - name: job_values
+        description: Audit events about jobs get their `changes`, too, as long as the job exists. This takes longer.
+        in: query
+        schema: {type: boolean}
+      - name: since
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        in: query
+        schema: {type: string, format: date-time}
+      - name: cursor
+        description: The `X-Next-Cursor` of the page before.
+        in: query
+        schema: {type: string, pattern: '^[0-9]{20}-[0-9a-f]{6}$'}
+      - name: by
+        description: Only by this person or node.
+        in: query
+        schema: {type: string}
+      - name: action
+        in: query
+        schema: {$ref: '#/components/schemas/Action'}
+      - name: kind
+        in: query
+        schema: {$ref: '#/components/schemas/ObjectKind'}
+      - name: name
+        description: Only about objects with this name. Runs, links, pings and backfills have that of their job.
+        in: query
+        schema: {type: string}
+      - name: from
+        description: Only from this address.
+        in: query
+        schema: {type: string}
+      - name: allowed
+        description: Only refusals (`false`), or everything else.
+        in: query
+        schema: {type: boolean}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Next-Cursor:
+              description: The `cursor` for the next page. The last page has none.
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Act'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/apply:
+    post:
+      operationId: apply
+      x-needs: view
+      tags: [jobs]
+      summary: Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
+      description: Jobs that don't differ are not written. Unlike other routes, this one rejects unknown fields at every level. The fields
+        that `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows reading.
+      parameters:
+      - name: preview
+        description: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
+        in: query
+        schema: {type: boolean}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [jobs]
+              properties:
+                jobs:
+                  type: array
+                  items: {$ref: '#/components/schemas/JobDefinition'}
+                dry_run: {type: boolean, nullable: true, default: false, description: Only return what would change.}
+                calendars:
+                  type: object
+                  maxProperties: 100
+                  additionalProperties: {type: object}
+                  nullable: true
+                  description: With `dry_run`, calendars that you will create before the jobs, by name. As in `PUT /v1/calendars/{calendar}`.
+                channels:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                  description: With `dry_run`, names of channels that you will create before the jobs.
+                secrets:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                  description: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+              additionalProperties: false
+      responses:
+        '200':
+          description: What happened to each job. The server sends it while it writes the jobs.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Applied'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/backfills:
+    get:
+      operationId: backfills
+      x-needs: view
+      tags: [jobs]
+      summary: The newest backfill of each job that has had one, the latest first.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Backfill'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/busy:
+    get:
+      operationId: busy
+      x-needs: view
+      tags: [executions]
+      summary: The running executions in the whole cluster, oldest first.
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Execution'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/calendar/preview:
+    post:
+      operationId: previewCalendar
+      x-needs: sign-in
+      tags: [schedules]
+      summary: The times of the coming year that any calendar excludes, without creating it.
+      parameters:
+      - name: count
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 5}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CalendarDefinition'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ExcludedTimes'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/calendars:
+    get:
+      operationId: calendars
+      x-needs: sign-in
+      tags: [schedules]
+      summary: The calendars, by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Calendar'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/calendars/{calendar}:
+    delete:
+      operationId: deleteCalendar
+      x-needs: edit-all
+      tags: [schedules]
+      summary: Delete a calendar that no job names. Returns the calendar as it was.
+      parameters:
+      - name: calendar
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Calendar'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: calendar
+      x-needs: sign-in
+      tags: [schedules]
+      summary: A calendar.
+      parameters:
+      - name: calendar
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Calendar'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    put:
+      operationId: putCalendar
+      x-needs: edit-all
+      tags: [schedules]
+      summary: Create or replace a calendar. The change applies to later fires.
+      parameters:
+      - name: calendar
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CalendarDefinition'}
+      responses:
+        '200':
+          description: The calendar, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ChangedCalendar'}
+        '201':
+          description: The new calendar.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ChangedCalendar'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/calendars/{calendar}/times:
+    get:
+      operationId: calendarTimes
+      x-needs: sign-in
+      tags: [schedules]
+      summary: The times of the coming year that a calendar excludes. Adjacent times are joined.
+      parameters:
+      - name: calendar
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      - name: count
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 5}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ExcludedTimes'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/channels:
+    get:
+      operationId: channels
+      x-needs: sign-in
+      tags: [notifications]
+      summary: The channels, by name, without their secrets.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Channel'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/channels/{channel}:
+    delete:
+      operationId: deleteChannel
+      x-needs: edit-all
+      tags: [notifications]
+      summary: Delete a channel that no job and no other channel names. Returns the channel as it was.
+      parameters:
+      - name: channel
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Channel'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: channel
+      x-needs: sign-in
+      tags: [notifications]
+      summary: A channel, without its secrets.
+      parameters:
+      - name: channel
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Channel'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    put:
+      operationId: putChannel
+      x-needs: edit-all
+      tags: [notifications]
+      summary: Create or replace a channel.
+      description: 'Exactly one field must say where messages go: the one that becomes the channel''s `type`. `mail` can be an address
+        or a list of them, and `webhook` a URL.
 
+
+        Secrets are encrypted in the store and can''t be read back. Omitted secrets stay as they are; empty ones are removed. When the
+        password or the headers would be sent to another server than before, they must be given again.'
+      parameters:
+      - name: channel
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      - name: dry_run
+        description: Only check the channel, and say what would change.
+        in: query
+        schema: {type: boolean, default: false}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ChannelFields'}
+      responses:
+        '200':
+          description: The channel, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ChangedChannel'}
+        '201':
+          description: The new channel.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ChangedChannel'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/channels/{channel}/test:
+    post:
+      operationId: testChannel
+      x-needs: edit-all
+      tags: [notifications]
+      summary: Send a test message at once, even in quiet times.
+      parameters:
+      - name: channel
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: The message was sent. The answer is the channel.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Channel'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '502':
+          description: The message could not be sent. `detail` says why.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
   /v1/comparisons:
     get:
-      tags: [jobs]
       operationId: comparisons
       x-needs: view
+      tags: [jobs]
       summary: How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come first.
       parameters:
-        - {name: agreed_for, in: query, schema: {type: string, default: 7d}, description: For how long the sides must agree for a job to be green.}
-        - {name: job, in: query, schema: {type: array, items: {type: string}}, description: Only these jobs.}
+      - name: agreed_for
+        description: For how long the sides must agree for a job to be green.
+        in: query
+        schema: {type: string, default: 7d}
+      - name: job
+        description: Only these jobs.
+        in: query
+        schema:
+          type: array
+          items: {type: string}
       responses:
-        "200":
-          description: The comparisons.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Comparison"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Comparison'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
     post:
-      tags: [jobs]
       operationId: addObservations
       x-needs: edit
+      tags: [jobs]
       summary: Add what old schedulers did, from a copy of their records. Time that has been compared already is left out.
       requestBody:
         required: true
@@ -1738,15 +790,11 @@ paths:
                   type: array
                   items:
                     type: object
-                    description: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns since the epoch.
                     required: [job, since, until]
                     properties:
                       job: {type: string}
                       since: {type: integer, format: int64, minimum: 0}
                       until: {type: integer, format: int64, minimum: 0}
-                      node: {type: string, maxLength: 255, description: "The machine, if each has a scheduler of its own."}
-                      timezone: {type: string, description: The time zone in which the old scheduler reads the schedule.}
-                      absent: {type: boolean, description: Whether this scheduler doesn't have the job.}
                       runs:
                         type: array
                         items:
@@ -1755,666 +803,307 @@ paths:
                           properties:
                             started: {type: integer, format: int64, minimum: 0}
                             node: {type: string, maxLength: 255}
-                            fire: {type: integer, format: int64, minimum: 0, nullable: true}
-                            finished: {type: integer, format: int64, minimum: 0, nullable: true}
-                            running: {type: boolean}
+                            fire: {type: integer, nullable: true, format: int64, minimum: 0}
+                            finished: {type: integer, nullable: true, format: int64, minimum: 0}
                             success: {type: boolean, nullable: true}
                             exit_code: {type: integer, nullable: true}
                             output: {type: string, nullable: true}
+                            running: {type: boolean}
+                      node: {type: string, maxLength: 255, description: 'The machine, if each has a scheduler of its own.'}
+                      timezone: {type: string, description: The time zone in which the old scheduler reads the schedule.}
+                      absent: {type: boolean, description: Whether this scheduler doesn't have the job.}
+                  description: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns since the
+                    epoch.
       responses:
-        "204": {description: They have been compared.}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/comparison:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: getComparison
-      x-needs: view
-      summary: How the job compares with its old scheduler, with each machine and the newest differences.
-      parameters:
-        - {name: agreed_for, in: query, schema: {type: string, default: 7d}, description: For how long the sides must agree for a job to be green.}
-      responses:
-        "200":
-          description: The comparison.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ComparisonDetails"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/backfills:
-    get:
-      tags: [jobs]
-      operationId: backfills
-      x-needs: view
-      summary: The newest backfill of each job that has had one, the latest first.
-      responses:
-        "200":
-          description: The backfills.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Backfill"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/backfill:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: getBackfill
-      x-needs: view
-      summary: The job's newest backfill and its progress.
-      responses:
-        "200":
-          description: The backfill.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Backfill"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
+        '204': {description: They have been compared.}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/comparisons/refresh:
     post:
+      operationId: refreshComparisons
+      x-needs: view
       tags: [jobs]
-      operationId: askBackfill
-      x-needs: run
-      summary: Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at once.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      summary: Have the leader ask the old schedulers now, instead of within 30 seconds.
+      description: Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one look.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Refresh'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/crontab/preview:
+    post:
+      operationId: previewCrontab
+      x-needs: edit
+      tags: [jobs]
+      summary: The jobs that the lines of a crontab would become, without creating them.
+      description: 'Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own files
+        or users.'
       requestBody:
         required: true
         content:
           application/json:
             schema:
               type: object
-              required: [from]
+              required: [text]
               properties:
-                from: {type: string, format: date-time, description: "The first fire may be at this time."}
-                to: {type: string, format: date-time, nullable: true, description: "The last fire may be at this time; now, if it is not given."}
-                policy:
+                text: {type: string, maxLength: 100000, example: 30 2 * * * /opt/backup.sh, description: 'Up to 1,000 lines of up to 4,000
+                    characters.'}
+                system: {type: boolean, nullable: true, description: 'Whether the lines name users, as in /etc/crontab. By default the
+                    text decides; if it is unclear, the answer is 400.'}
+                cron:
                   type: string
+                  enum: [vixie, busybox, null]
                   nullable: true
-                  enum: [missing, failed, all, null]
-                  default: missing
-                  description: "`missing`: fires that did not run. `failed`: also fires whose run did not succeed. `all`: all fires."
-                parallel: {type: integer, nullable: true, minimum: 1, maximum: 100, default: 1}
-                dry_run: {type: boolean, nullable: true, default: false, description: Only return the fires that would run.}
+                  description: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't,
+                    it is `vixie`, and the answer may have a `cron_question`.
+                user: {type: string, maxLength: 1000, nullable: true, description: 'Who runs the commands if the lines name no users.
+                    By default, the agent''s user.'}
+                timezone: {type: string, maxLength: 1000, nullable: true, description: 'The time zone of lines without `CRON_TZ`. By default,
+                    the cluster''s.'}
+                tags:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 1000}
+                  maxProperties: 100
+                  nullable: true
+                  description: Without tags, the jobs run on every node.
+                owner: {type: string, maxLength: 1000, nullable: true}
+                prefix: {type: string, maxLength: 1000, nullable: true, description: Goes before the names that the server suggests.}
+                names:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 1000}
+                  maxProperties: 1000
+                  nullable: true
+                  description: Names to use instead, by the number of the line.
+              additionalProperties: false
       responses:
-        "200":
-          description: This was a dry run, or there is nothing to run.
-          content: {application/json: {schema: {$ref: "#/components/schemas/BackfillChoice"}}}
-        "201":
-          description: The backfill has been created.
-          headers:
-            Location: {schema: {type: string}}
-          content: {application/json: {schema: {$ref: "#/components/schemas/BackfillChoice"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [jobs]
-      operationId: cancelBackfill
-      x-needs: run
-      summary: Start no more fires of the job's backfill. Runs in flight continue.
-      responses:
-        "200":
-          description: The backfill.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Backfill"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/moves:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CrontabPreview'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/drill:
     get:
-      tags: [jobs]
-      operationId: moves
-      x-needs: view
-      summary: The jobs that have a counterpart at an old scheduler, and who runs them.
-      responses:
-        "200":
-          description: The jobs, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Move"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/counterpart:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    put:
-      tags: [jobs]
-      operationId: setCounterpart
+      operationId: drillResult
       x-needs: admin
-      summary: Say where the job's old scheduler has it. The cluster then watches it there, and can switch it.
+      tags: [cluster]
+      summary: What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
+      responses:
+        '200':
+          description: The drill is over.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DrillResult'}
+        '204': {description: It is not over yet. Ask again.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+    post:
+      operationId: drill
+      x-needs: admin
+      tags: [cluster]
+      summary: Kill or freeze the leader's agent in about three seconds. It comes back by itself.
+      description: Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three minutes.
+        The status is 409 if the cluster has no other server, is unhealthy or paused, or if a drill is under way.
       requestBody:
         required: true
-        content: {application/json: {schema: {$ref: "#/components/schemas/Counterpart"}}}
-      responses:
-        "204": {description: The counterpart is stored.}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [jobs]
-      operationId: forgetCounterpart
-      x-needs: admin
-      summary: Forget the job's counterpart and its comparison. Both sides stay as they are.
-      responses:
-        "204": {description: The job has no counterpart.}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/take:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    post:
-      tags: [jobs]
-      operationId: takeOver
-      x-needs: edit
-      summary: Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
-      description: Asking again changes nothing. Dependent jobs move with their parents.
-      requestBody: &switchRequest
         content:
           application/json:
             schema:
               type: object
+              required: [fault]
               properties:
-                by_hand:
-                  type: boolean
-                  nullable: true
-                  default: false
-                  description: Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`.
-      responses: &switchResponses
-        "202":
-          description: The request is stored. `GET /v1/moves` shows its progress.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/give-back:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    post:
-      tags: [jobs]
-      operationId: giveBack
-      x-needs: edit
-      summary: Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
-      requestBody: *switchRequest
-      responses: *switchResponses
-
-  /v1/jobs/{job}/switch:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    post:
-      tags: [jobs]
-      operationId: finishSwitch
-      x-needs: edit
-      summary: End a switch by hand, after you have stopped or started the job at its old scheduler.
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                at: {type: string, format: date-time, nullable: true, description: "When you did that; now, if it is not given."}
+                fault: {$ref: '#/components/schemas/DrillFault'}
+                duration: {type: string, nullable: true, description: 'How long a freeze lasts, from 1s to 30s. Default: 10s.'}
+                node: {type: string, nullable: true, description: The server that must be the leader.}
+                dry_run: {type: boolean, nullable: true, description: Only say what would happen.}
+              additionalProperties: false
       responses:
-        "200":
-          description: The job is on the other side.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [jobs]
-      operationId: cancelSwitch
-      x-needs: edit
-      summary: Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
-      responses:
-        "200":
-          description: The job stays on its side.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/graph:
-    get:
-      tags: [jobs]
-      operationId: getGraph
-      x-needs: view
-      summary: All jobs that have parents or dependents, and which parents have already met their condition.
-      responses: &graphResponses
-        "200":
-          description: The jobs, by name.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Graph"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/graph:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: getJobGraph
-      x-needs: view
-      summary: The job, and all its direct and indirect parents and dependents.
-      responses:
-        <<: *graphResponses
-        "404": {$ref: "#/components/responses/NotFound"}
-
-  /v1/jobs/{job}/links:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [links]
-      operationId: jobLinks
-      x-needs: view
-      summary: A job's signed links, without their paths.
-      responses:
-        "200": &linkList
-          description: The links, the oldest first.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Link"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [links]
-      operationId: createLink
-      x-needs: edit
-      summary: Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                valid_for: {type: string, nullable: true, default: 168h, description: "A duration, such as 24h or 30d."}
-                once: {type: boolean, nullable: true, default: false, description: "It can be used only once."}
-                type: {type: string, maxLength: 100, nullable: true}
-                description: {type: string, maxLength: 1000, nullable: true}
-                parameters:
-                  type: object
-                  nullable: true
-                  maxProperties: 100
-                  description: The parameters of its runs. Users of the link can't change them.
-                  additionalProperties: {}
-                env:
-                  type: object
-                  nullable: true
-                  description: Environment variables for its runs, at most 64,000 bytes. Users of the link can't change them.
-                  additionalProperties: {type: string}
-      responses:
-        "201":
-          description: The link. Only this response has its `path`, which contains the secret.
+        '200':
+          description: OK.
           content:
             application/json:
-              schema:
-                allOf:
-                  - {$ref: "#/components/schemas/Link"}
-                  - type: object
-                    required: [path]
-                    properties: {path: {type: string}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/links/{link}:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - {name: link, in: path, required: true, schema: {type: string, minLength: 1}, description: The link's id.}
-    delete:
-      tags: [links]
-      operationId: revokeLink
-      x-needs: edit
-      summary: Revoke a link.
-      responses:
-        "200":
-          description: The link as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Link"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/links/{link}/owner:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - {name: link, in: path, required: true, schema: {type: string, minLength: 1}, description: The link's id.}
-    put:
-      tags: [links]
-      operationId: takeLink
-      x-needs: admin
-      summary: Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
-      responses:
-        "200":
-          description: The link.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Link"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/links:
+              schema: {$ref: '#/components/schemas/Drill'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/events:
     get:
-      tags: [links]
-      operationId: links
+      operationId: events
       x-needs: view
-      summary: The signed links of all jobs, without their paths.
-      responses:
-        "200": *linkList
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/links/{job}/{token}:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - {name: token, in: path, required: true, schema: {type: string, minLength: 1}}
-    get:
-      tags: [links]
-      operationId: askLink
-      x-needs: nothing
-      summary: A page with a button that uses the link. The page itself does not run the job. Needs no token.
-      security: [{}]
-      responses:
-        "200":
-          description: The page.
-          content: {text/html: {schema: {type: string}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "410": {$ref: "#/components/responses/Gone"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [links]
-      operationId: useLink
-      x-needs: nothing
-      summary: Run the link's job. Needs no token, and ignores the body.
-      security: [{}]
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      responses:
-        "200":
-          description: The trigger is stored.
-          content: {application/json: {schema: {$ref: "#/components/schemas/UsedLink"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "410": {$ref: "#/components/responses/Gone"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/toggle:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    post:
-      tags: [jobs]
-      operationId: toggleJob
-      x-needs: edit
-      summary: Disable an enabled job, or enable a disabled one.
+      tags: [cluster]
+      summary: Server-sent events, as they happen and without replay.
+      description: '`ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name, group,
+        run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group` and `channel` {change, name}, `notification` and `silence`
+        {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked for, `overview`, as of `/v1/overview`, at most
+        once a second, and `activity`, as in `/v1/activity`. `change` is `created`, `changed` or `deleted`; a trigger that is deleted
+        has begun, or was cancelled. A reader that does not keep up is dropped. The stream also ends when its reader''s roles change.
+        If a job changes so that they no longer cover it, the reader learns that it was deleted.'
       parameters:
-        - {$ref: "#/components/parameters/IdempotencyKey"}
-        - {$ref: "#/components/parameters/IfMatch"}
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      responses:
-        "200": {$ref: "#/components/responses/JobWritten"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/next:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [schedules]
-      operationId: nextFires
-      x-needs: view
-      summary: The job's next fires. A disabled, expired or dependent job has none.
-      parameters:
-        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 5}}
-      responses:
-        "200":
-          description: The fires.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Fires"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/explain:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [schedules]
-      operationId: explain
-      x-needs: view
-      summary: Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was told.
-      parameters:
-        - {name: at, in: query, description: "Default: the job's next fire, or else now.", schema: {type: string, format: date-time}}
-        - name: run
-          in: query
-          description: The id of the run that `told` is about. Its time is then the default of `at`.
-          schema: {type: integer, format: int64, minimum: 1}
-        - name: minute
-          in: query
-          description: If nothing happened in that second, explain the first fire in its minute, or else the closest run.
-          schema: {type: boolean, default: false}
-        - name: around
-          in: query
-          description: How many fires and runs `before` and `after` contain.
-          schema: {type: integer, minimum: 0, maximum: 20, default: 0}
-        - name: timezone
-          in: query
-          description: "The IANA time zone for the times in the texts. Default: the job's."
-          schema: {type: string}
-      responses:
-        "200":
-          description: The explanation.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Explanation"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/recent:
-    get:
-      tags: [executions]
-      operationId: recent
-      x-needs: view
-      summary: The latest executions of several jobs, in a compact form.
-      parameters:
-        - name: job
-          in: query
-          explode: true
-          schema: {type: array, maxItems: 200, items: {type: string}}
-        - {name: limit, in: query, description: Runs of each job., schema: {type: integer, minimum: 1, maximum: 50, default: 15}}
-      responses:
-        "200":
-          description: By job, newest first.
-          content:
-            application/json:
-              schema:
-                type: object
-                additionalProperties: {type: array, items: {$ref: "#/components/schemas/Tick"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/history:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [executions]
-      operationId: history
-      x-needs: view
-      summary: The newest executions of a job as columns, newest first, in a compact form.
-      parameters:
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 5000, default: 2000}}
-      responses:
-        "200":
-          description: Columns of equal length.
-          content: {application/json: {schema: {$ref: "#/components/schemas/HistoryColumns"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/changes:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [jobs]
-      operationId: changes
-      x-needs: view
-      summary: Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available until its history is deleted.
-      responses:
-        "200":
-          description: The changes.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Change"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/executions:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [executions]
-      operationId: listJobExecutions
-      x-needs: view
-      summary: The job's executions, newest first.
-      description: |
-        As in Dkron, these are the executions that run or have ended, and each has a `started_at`: one that failed before its node reported
-        a start has the time when it ended. With `skipped` or `status`, the list is that of `/v1/executions?job=NAME`.
-      parameters:
-        - name: skipped
-          in: query
-          description: Also lists fires that were skipped or missed, and runs that have not started yet (`queued`, `dispatched`).
-          schema: {type: boolean, default: false}
-        - {$ref: "#/components/parameters/RunId"}
-        - {name: group, in: query, description: "As `run_id`.", schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}}
-        - name: status
-          in: query
-          description: One state or several, separated by commas.
-          style: form
-          explode: false
-          schema: {type: array, items: {$ref: "#/components/schemas/State"}}
-        - {name: node, in: query, schema: {type: string}}
-        - {name: since, in: query, description: "Earliest group, as a time.", schema: {type: string, format: date-time}}
-        - {name: until, in: query, description: "Latest group, as a time.", schema: {type: string, format: date-time}}
-        - {$ref: "#/components/parameters/ExitCode"}
-        - {$ref: "#/components/parameters/TriggerType"}
-        - {$ref: "#/components/parameters/Late"}
-        - {$ref: "#/components/parameters/OutputText"}
-        - {$ref: "#/components/parameters/IgnoreCase"}
-        - {$ref: "#/components/parameters/JobTags"}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-        - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string}}
-        - {$ref: "#/components/parameters/OutputSizeLimit"}
-        - {$ref: "#/components/parameters/LastLine"}
-        - name: _sort
-          in: query
-          description: Sorts the executions within each page.
-          schema:
+      - name: only
+        description: 'The events to send, separated by commas. Default: all except `overview` and `activity`.'
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items:
             type: string
-            enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
-        - {$ref: "#/components/parameters/OrderDescending"}
-      responses: &executionsResponses
-        "200":
-          description: The executions.
+            enum: [job, execution, trigger, backfill, drain, group, calendar, channel, notification, silence, leader, pause, overview,
+              activity]
+      - name: job
+        description: Only send events about these jobs. Events that do not concern a job are always sent.
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          maxItems: 200
+      responses:
+        '200':
+          description: OK.
+          content:
+            text/event-stream:
+              schema: {$ref: '#/components/schemas/Event'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/executions:
+    get:
+      operationId: listExecutions
+      x-needs: view
+      tags: [executions]
+      summary: The executions of all jobs, or of the one that `job` names, newest first.
+      parameters:
+      - name: job
+        in: query
+        schema: {type: string}
+      - name: _sort
+        description: Sorts the executions within each page.
+        in: query
+        schema:
+          type: string
+          enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
+      - name: _order
+        in: query
+        schema:
+          type: string
+          enum: [ASC, DESC]
+          default: DESC
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      - name: cursor
+        description: The `X-Next-Cursor` of the page before.
+        in: query
+        schema: {type: string}
+      - name: output_size_limit
+        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
+          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: last_line
+        description: Include the last line of each output as `last_line`.
+        in: query
+        schema: {type: boolean, default: false}
+      - name: exit_code
+        description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
+          fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {type: integer, minimum: -99999999, maximum: 999999999}
+      - name: trigger
+        description: One type of trigger or several, separated by commas.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {type: string}
+      - name: output
+        description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may
+          see is searched.
+        in: query
+        schema: {type: string}
+      - name: ignore_case
+        description: Find `output` in upper and lower case, in any alphabet.
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: late
+        description: Only first attempts of scheduled runs that started at least this long after they were due.
+        in: query
+        schema: {type: string, example: 5m}
+      - name: tags
+        description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: status
+        description: One state or several, separated by commas.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {$ref: '#/components/schemas/State'}
+      - name: run_id
+        description: Only the executions of this run.
+        in: query
+        schema: {$ref: '#/components/schemas/RunId'}
+      - name: group
+        description: As `run_id`.
+        in: query
+        schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}
+      - name: node
+        in: query
+        schema: {type: string}
+      - name: since
+        description: Earliest group, as a time.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        description: Latest group, as a time.
+        in: query
+        schema: {type: string, format: date-time}
+      responses:
+        '200':
+          description: OK.
           headers:
             X-Total-Count:
               description: The total number on all pages. Only in lists of a single job.
@@ -2422,83 +1111,1959 @@ paths:
             X-Next-Cursor:
               description: The `cursor` for the next page. The last page has none.
               schema: {type: string}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Execution"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-    post:
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Execution'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/executions/{execution}:
+    get:
+      operationId: findExecution
+      x-needs: view
       tags: [executions]
-      operationId: addExecutions
-      x-needs: edit
-      summary: Add finished executions from another system to the job's history. If one execution is invalid, none is written. Writing them again changes nothing.
+      summary: The execution with this id, whatever its job.
       parameters:
-        - name: count
-          in: query
-          description: |
-            Also count the executions in the job's counters and figures, each once. Send them in the order in which they
-            ended: one that ended before the last counted one is stored, but not counted.
-          allowEmptyValue: true
-          schema: {$ref: "#/components/schemas/Switch"}
-      requestBody:
-        required: true
-        content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/FinishedExecution"}}}}
-      responses:
-        "200":
-          description: Written.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Imported"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [executions]
-      operationId: clearExecutions
-      x-needs: edit
-      summary: Delete the job's finished executions and set its counters to zero.
-      responses:
-        "200":
-          description: The executions have been deleted. Returns the job.
-          headers: {ETag: {$ref: "#/components/headers/ETag"}}
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
-        "202":
-          description: The leader will delete them later. Returns the current job.
-          headers: {ETag: {$ref: "#/components/headers/ETag"}}
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/records/{id}:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - &runId
-        name: id
+      - name: execution
+        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
         in: path
         required: true
-        description: The id that the host gives to the run. It must be unique for the job.
-        schema: {type: string, minLength: 1, maxLength: 64, pattern: "^[A-Za-z0-9-]+$"}
+        schema: {type: string, minLength: 1}
+      - name: output_size_limit
+        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
+          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Execution'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: Several jobs have an execution with this id. The error names them.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/executors:
+    get:
+      operationId: executors
+      x-needs: sign-in
+      tags: [jobs]
+      summary: The executors that jobs can have, with their options and the nodes that can run them. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Executor'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/executors/{executor}:
+    get:
+      operationId: executor
+      x-needs: sign-in
+      tags: [jobs]
+      summary: An executor.
+      parameters:
+      - name: executor
+        description: The executor's name, such as `shell`.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Executor'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/folders:
+    get:
+      operationId: listFolders
+      x-needs: view
+      tags: [jobs]
+      summary: The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
+      parameters:
+      - name: q
+        description: Part of the name or of the display name.
+        in: query
+        schema: {type: string}
+      - name: search
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        in: query
+        schema: {type: string}
+      - name: status
+        in: query
+        schema:
+          type: string
+          enum: ['', untriggered, success, failed, partially_failed]
+      - name: disabled
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: shadow
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: counterpart
+        description: Jobs that have a counterpart in their old scheduler; or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: outage
+        description: Jobs that have failed, or did not run, and have not worked since; or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: flapping
+        description: Jobs that keep failing and recovering, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: running
+        description: Jobs with a run in progress, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: waiting
+        description: Jobs with a run that waits for its turn or for a node, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: owner
+        in: query
+        schema: {type: string}
+      - name: group
+        description: A concurrency group of the job.
+        in: query
+        schema: {type: string}
+      - name: calendar
+        description: A calendar that the job names.
+        in: query
+        schema: {type: string}
+      - name: tags
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: metadata
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: by
+        description: 'How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
+          `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.'
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          minItems: 1
+          default: [name]
+      responses:
+        '200':
+          description: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties:
+                  type: array
+                  items: {$ref: '#/components/schemas/Folder'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/graph:
+    get:
+      operationId: getGraph
+      x-needs: view
+      tags: [jobs]
+      summary: All jobs that have parents or dependents, and which parents have already met their condition. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Graph'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/groups:
+    get:
+      operationId: groups
+      x-needs: sign-in
+      tags: [groups]
+      summary: All concurrency groups that are defined or that jobs name. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/ConcurrencyGroup'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/groups/{group}:
+    delete:
+      operationId: undefineGroup
+      x-needs: edit-all
+      tags: [groups]
+      summary: Delete a concurrency group. If jobs still name it, it allows one run. Returns the group as it was.
+      parameters:
+      - name: group
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConcurrencyGroup'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: group
+      x-needs: sign-in
+      tags: [groups]
+      summary: A concurrency group, the runs that hold its places, and those that wait.
+      parameters:
+      - name: group
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConcurrencyGroup'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
     put:
+      operationId: defineGroup
+      x-needs: edit-all
+      tags: [groups]
+      summary: Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the places that
+        they hold.
+      parameters:
+      - name: group
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                name: {type: string, nullable: true, description: 'If given, the name in the path.'}
+                max: {type: integer, minimum: 1, maximum: 100000, default: 1}
+                description: {type: string, nullable: true, maxLength: 1000}
+      responses:
+        '200':
+          description: The group, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConcurrencyGroup'}
+        '201':
+          description: The new group.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ConcurrencyGroup'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/isleader:
+    get:
+      operationId: isLeader
+      x-needs: sign-in
+      tags: [cluster]
+      summary: Whether this node is the leader.
+      responses:
+        '200':
+          description: It does.
+          content:
+            application/json:
+              schema:
+                type: string
+                enum: [I am a leader]
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: It does not.
+          content:
+            application/json:
+              schema:
+                type: string
+                enum: [I am a follower]
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs:
+    get:
+      operationId: listJobs
+      x-needs: view
+      tags: [jobs]
+      summary: All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
+      parameters:
+      - name: q
+        description: Part of the name or of the display name.
+        in: query
+        schema: {type: string}
+      - name: search
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        in: query
+        schema: {type: string}
+      - name: status
+        in: query
+        schema:
+          type: string
+          enum: ['', untriggered, success, failed, partially_failed]
+      - name: disabled
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: shadow
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: counterpart
+        description: Jobs that have a counterpart in their old scheduler; or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: outage
+        description: Jobs that have failed, or did not run, and have not worked since; or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: flapping
+        description: Jobs that keep failing and recovering, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: running
+        description: Jobs with a run in progress, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: waiting
+        description: Jobs with a run that waits for its turn or for a node, or all others.
+        in: query
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: owner
+        in: query
+        schema: {type: string}
+      - name: group
+        description: A concurrency group of the job.
+        in: query
+        schema: {type: string}
+      - name: calendar
+        description: A calendar that the job names.
+        in: query
+        schema: {type: string}
+      - name: tags
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: metadata
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: by
+        description: 'How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`, `tag`,
+          `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.'
+        in: query
+        schema: {type: string}
+      - name: folder
+        description: 'With `by`: only jobs in this folder. If empty, jobs that are in none.'
+        in: query
+        schema: {type: string}
+      - name: _sort
+        in: query
+        schema:
+          type: string
+          enum: [id, name, displayname, schedule, timezone, owner, executor, disabled, status, success_count, error_count, last_success,
+            last_error, next]
+          default: name
+      - name: _order
+        in: query
+        schema:
+          type: string
+          enum: [ASC, DESC]
+          default: ASC
+      - name: _start
+        description: First job of the slice, counted from 0.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: _end
+        description: The slice ends before this job.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Job'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    patch:
+      operationId: patchNamedJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Merge the body into the job that it names (RFC 7396), or create the job.
+      parameters:
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      requestBody:
+        description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
+          strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/JobDefinition'}
+      responses:
+        '200':
+          description: The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '201':
+          description: The job is new. The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: createJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Create or replace a job. A replaced job keeps its counters and dependents.
+      description: Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in
+        `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
+      parameters:
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: runoncreate
+        description: Run the job as soon as it is stored.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      requestBody:
+        description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
+          strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/JobDefinition'}
+      responses:
+        '201':
+          description: The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}:
+    delete:
+      operationId: deleteJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted. Returns the
+        deleted job.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Job'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: getJob
+      x-needs: view
+      tags: [jobs]
+      summary: A job.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Job'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    patch:
+      operationId: patchJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Merge the body into the job (RFC 7396). null resets a field to its default.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      requestBody:
+        description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
+          strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/JobFields'}
+      responses:
+        '200':
+          description: The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: runJobShort
+      x-needs: run
+      tags: [jobs]
+      summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                at: {type: string, format: date-time, nullable: true, description: 'When to run; default: now. Pauses, exclusions, `disabled`
+                    and `catchup` affect a run at a later time like a fire of the schedule.'}
+                type: {type: string, maxLength: 100, nullable: true, description: 'Free text, such as `deploy`.'}
+                description: {type: string, maxLength: 1000, nullable: true}
+                parameters:
+                  type: object
+                  additionalProperties: {}
+                  maxProperties: 100
+                  nullable: true
+                  description: Values of the job's parameters, as strings or as JSON values of their types.
+                env:
+                  type: object
+                  additionalProperties: {type: string}
+                  nullable: true
+                  description: Added to the run's environment; at most 64,000 bytes.
+      responses:
+        '200':
+          description: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a leader.
+          headers:
+            Location:
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  required: [run]
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    put:
+      operationId: replaceJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Create or replace the job. The body must not contain another name.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: take
+        description: Take the object over if a directory on the servers defines it.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: runoncreate
+        description: Run the job as soon as it is stored.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      requestBody:
+        description: 'The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
+          strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.'
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/JobFields'}
+      responses:
+        '200':
+          description: The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '201':
+          description: The job is new. The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/acknowledgement:
+    delete:
+      operationId: unacknowledge
+      x-needs: run
+      tags: [notifications]
+      summary: Give a job's failure back to everybody. Returns the silence as it was.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Silence'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: acknowledge
+      x-needs: run
+      tags: [notifications]
+      summary: Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                for: {type: string, nullable: true, default: 4h, description: When it returns to all if it is still broken.}
+                reason: {type: string, maxLength: 1000, nullable: true, description: 'A note. By default, that of whoever has it now stays.'}
+                name: {type: string, maxLength: 60, nullable: true, description: 'The caller''s name, to show instead of `api`. A server
+                    that demands a sign-in ignores it.'}
+                to: {type: string, maxLength: 60, nullable: true, description: 'The name of the colleague who gets it. By default, the
+                    caller does.'}
+              additionalProperties: false
+      responses:
+        '201':
+          description: The silence that says who has taken it.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Silence'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/backfill:
+    delete:
+      operationId: cancelBackfill
+      x-needs: run
+      tags: [jobs]
+      summary: Start no more fires of the job's backfill. Runs in flight continue.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Backfill'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: getBackfill
+      x-needs: view
+      tags: [jobs]
+      summary: The job's newest backfill and its progress.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Backfill'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: askBackfill
+      x-needs: run
+      tags: [jobs]
+      summary: Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at once.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                from: {type: string, format: date-time, description: The first fire may be at this time.}
+                to: {type: string, format: date-time, nullable: true, description: 'The last fire may be at this time; now, if it is not
+                    given.'}
+                policy:
+                  type: string
+                  enum: [missing, failed, all, null]
+                  nullable: true
+                  default: missing
+                  description: '`missing`: fires that did not run. `failed`: also fires whose run did not succeed. `all`: all fires.'
+                parallel: {type: integer, maximum: 100, minimum: 1, nullable: true, default: 1}
+                dry_run: {type: boolean, nullable: true, default: false, description: Only return the fires that would run.}
+              required: [from]
+      responses:
+        '200':
+          description: This was a dry run, or there is nothing to run.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BackfillChoice'}
+        '201':
+          description: The backfill has been created.
+          headers:
+            Location:
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BackfillChoice'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/changes:
+    get:
+      operationId: changes
+      x-needs: view
+      tags: [jobs]
+      summary: Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available until its history
+        is deleted.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Change'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/comparison:
+    get:
+      operationId: getComparison
+      x-needs: view
+      tags: [jobs]
+      summary: How the job compares with its old scheduler, with each machine and the newest differences.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: agreed_for
+        description: For how long the sides must agree for a job to be green.
+        in: query
+        schema: {type: string, default: 7d}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ComparisonDetails'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/counterpart:
+    delete:
+      operationId: forgetCounterpart
+      x-needs: admin
+      tags: [jobs]
+      summary: Forget the job's counterpart and its comparison. Both sides stay as they are.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '204': {description: No Content.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    put:
+      operationId: setCounterpart
+      x-needs: admin
+      tags: [jobs]
+      summary: Say where the job's old scheduler has it. The cluster then watches it there, and can switch it.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Counterpart'}
+      responses:
+        '204': {description: No Content.}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/executions:
+    delete:
+      operationId: clearExecutions
+      x-needs: edit
       tags: [executions]
+      summary: Delete the job's finished executions and set its counters to zero.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: The executions have been deleted. Returns the job.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Job'}
+        '202':
+          description: The leader will delete them later. Returns the current job.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Job'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: listJobExecutions
+      x-needs: view
+      tags: [executions]
+      summary: The job's executions, newest first.
+      description: 'As in Dkron, these are the executions that run or have ended, and each has a `started_at`: one that failed before
+        its node reported a start has the time when it ended. With `skipped` or `status`, the list is that of `/v1/executions?job=NAME`.'
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: _sort
+        description: Sorts the executions within each page.
+        in: query
+        schema:
+          type: string
+          enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
+      - name: _order
+        in: query
+        schema:
+          type: string
+          enum: [ASC, DESC]
+          default: DESC
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      - name: cursor
+        description: The `X-Next-Cursor` of the page before.
+        in: query
+        schema: {type: string}
+      - name: output_size_limit
+        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
+          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: last_line
+        description: Include the last line of each output as `last_line`.
+        in: query
+        schema: {type: boolean, default: false}
+      - name: exit_code
+        description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
+          fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {type: integer, minimum: -99999999, maximum: 999999999}
+      - name: trigger
+        description: One type of trigger or several, separated by commas.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {type: string}
+      - name: output
+        description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may
+          see is searched.
+        in: query
+        schema: {type: string}
+      - name: ignore_case
+        description: Find `output` in upper and lower case, in any alphabet.
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: late
+        description: Only first attempts of scheduled runs that started at least this long after they were due.
+        in: query
+        schema: {type: string, example: 5m}
+      - name: tags
+        description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: status
+        description: One state or several, separated by commas.
+        in: query
+        style: form
+        explode: false
+        schema:
+          type: array
+          items: {$ref: '#/components/schemas/State'}
+      - name: run_id
+        description: Only the executions of this run.
+        in: query
+        schema: {$ref: '#/components/schemas/RunId'}
+      - name: group
+        description: As `run_id`.
+        in: query
+        schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}
+      - name: node
+        in: query
+        schema: {type: string}
+      - name: since
+        description: Earliest group, as a time.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        description: Latest group, as a time.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: skipped
+        description: Also lists fires that were skipped or missed, and runs that have not started yet (`queued`, `dispatched`).
+        in: query
+        schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number on all pages. Only in lists of a single job.
+              schema: {type: string}
+            X-Next-Cursor:
+              description: The `cursor` for the next page. The last page has none.
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Execution'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+    post:
+      operationId: addExecutions
+      x-needs: edit
+      tags: [executions]
+      summary: Add finished executions from another system to the job's history. If one execution is invalid, none is written. Writing
+        them again changes nothing.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: count
+        description: 'Also count the executions in the job''s counters and figures, each once. Send them in the order in which they ended:
+          one that ended before the last counted one is stored, but not counted.'
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              items: {$ref: '#/components/schemas/FinishedExecution'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Imported'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/executions/{execution}:
+    get:
+      operationId: getExecution
+      x-needs: view
+      tags: [executions]
+      summary: An execution.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: execution
+        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: output_size_limit
+        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
+          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Execution'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/executions/{execution}/kill:
+    post:
+      operationId: killExecution
+      x-needs: run
+      tags: [executions]
+      summary: End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the execution. It
+        may not have ended yet.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: execution
+        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Execution'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/executions/{execution}/output:
+    get:
+      operationId: getOutput
+      x-needs: output
+      tags: [executions]
+      summary: An execution's output, byte for byte, or a live stream of it.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: execution
+        description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: offset
+        description: The first byte to return. A negative number counts from the end.
+        in: query
+        schema: {type: integer, minimum: -9007199254740992, maximum: 9007199254740992, default: 0}
+      - name: follow
+        description: 'Answer with server-sent events: `output` with `{"offset": 0, "data": "text"}`, and at the end `end` with the execution.
+          An event''s id is the offset at which to resume.'
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: times
+        description: 'With `follow`: send the event `times` before `end`, if the execution has time stamps. Its data is `{"lines": 120,
+          "precision_seconds": 1, "marks": [{"line": 1, "time": "2026-11-01T02:30:00Z"}]}`. `lines` counts all lines, also those that
+          are no longer stored. A mark says when a line began. The lines up to the next mark began less than `precision_seconds` later.'
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      - name: Last-Event-ID
+        in: header
+        description: Resumes after the event with this id.
+        schema: {type: string}
+      responses:
+        '200':
+          description: The stored output from the offset up to the first byte that is missing.
+          headers:
+            X-Output-Start:
+              description: 'The offset of the first returned byte: above `offset` if earlier bytes are gone.'
+              schema: {type: string}
+            X-Output-Size:
+              description: The end of what is stored, in bytes.
+              schema: {type: string}
+          content:
+            text/plain:
+              schema: {type: string}
+            text/event-stream:
+              schema: {$ref: '#/components/schemas/Event'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/explain:
+    get:
+      operationId: explain
+      x-needs: view
+      tags: [schedules]
+      summary: Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was told.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: run
+        description: The id of the run that `told` is about. Its time is then the default of `at`.
+        in: query
+        schema: {type: integer, format: int64, minimum: 1}
+      - name: at
+        description: 'Default: the job''s next fire, or else now.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: around
+        description: How many fires and runs `before` and `after` contain.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 20, default: 0}
+      - name: timezone
+        description: 'The IANA time zone for the times in the texts. Default: the job''s.'
+        in: query
+        schema: {type: string}
+      - name: minute
+        description: If nothing happened in that second, explain the first fire in its minute, or else the closest run.
+        in: query
+        schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Explanation'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/give-back:
+    post:
+      operationId: giveBack
+      x-needs: edit
+      tags: [jobs]
+      summary: Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                by_hand: {type: boolean, nullable: true, default: false, description: 'Only let the job''s fires wait. You switch the
+                    old scheduler, and then send `POST /v1/jobs/{job}/switch`.'}
+      responses:
+        '202':
+          description: The request is stored. `GET /v1/moves` shows its progress.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Move'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/graph:
+    get:
+      operationId: getJobGraph
+      x-needs: view
+      tags: [jobs]
+      summary: The job, and all its direct and indirect parents and dependents. Sorted by name.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Graph'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs/{job}/history:
+    get:
+      operationId: history
+      x-needs: view
+      tags: [executions]
+      summary: The newest executions of a job as columns, newest first, in a compact form.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 5000, default: 2000}
+      responses:
+        '200':
+          description: Columns of equal length.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/HistoryColumns'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/links:
+    get:
+      operationId: jobLinks
+      x-needs: view
+      tags: [links]
+      summary: A job's signed links, without their paths. Returns the links, the oldest first.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Link'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: createLink
+      x-needs: edit
+      tags: [links]
+      summary: Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                type: {type: string, maxLength: 100, nullable: true}
+                description: {type: string, maxLength: 1000, nullable: true}
+                parameters:
+                  type: object
+                  additionalProperties: {}
+                  maxProperties: 100
+                  nullable: true
+                  description: The parameters of its runs. Users of the link can't change them.
+                env:
+                  type: object
+                  additionalProperties: {type: string}
+                  nullable: true
+                  description: Environment variables for its runs, at most 64,000 bytes. Users of the link can't change them.
+                valid_for: {type: string, nullable: true, default: 7d, description: 'A duration, such as 24h or 30d.'}
+                once: {type: boolean, nullable: true, default: false, description: It can be used only once.}
+      responses:
+        '201':
+          description: The link. Only this response has its `path`, which contains the secret.
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Link'}
+                - type: object
+                  required: [path]
+                  properties:
+                    path: {type: string}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/links/{link}:
+    delete:
+      operationId: revokeLink
+      x-needs: edit
+      tags: [links]
+      summary: Revoke a link. Returns the link as it was.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: link
+        description: The link's id.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Link'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/links/{link}/owner:
+    put:
+      operationId: takeLink
+      x-needs: admin
+      tags: [links]
+      summary: Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: link
+        description: The link's id.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Link'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/next:
+    get:
+      operationId: nextFires
+      x-needs: view
+      tags: [schedules]
+      summary: The job's next fires. A disabled, expired or dependent job has none.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: count
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 5}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fires'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs/{job}/ping:
+    get:
+      operationId: pingUrl
+      x-needs: edit
+      tags: [executions]
+      summary: The URL at which the runs of a job that runs elsewhere can be reported without a token.
+      description: The first request creates it. Needs a token with the scope `write`.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PingUrl'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: renewPingUrl
+      x-needs: edit
+      tags: [executions]
+      summary: Replace the URL by a new one. The old one no longer works.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PingUrl'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/recipients:
+    get:
+      operationId: recipients
+      x-needs: view
+      tags: [notifications]
+      summary: Who is told about a job, and of what. Returns the channels that the server would choose now.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recipients'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs/{job}/records/{id}:
+    put:
       operationId: putRecord
       x-needs: run
+      tags: [executions]
       summary: Report a run of a job that runs elsewhere.
-      description: |
-        The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may
-        come late, repeatedly and in any order, to any server, also while there is no leader.
+      description: The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may come
+        late, repeatedly and in any order, to any server, also while there is no leader.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: id
+        description: The id that the host gives to the run. It must be unique for the job.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9-]+$'}
       requestBody:
         required: true
         content:
@@ -2507,587 +3072,2607 @@ paths:
               type: object
               required: [host]
               properties:
-                host: {type: string, minLength: 1, maxLength: 255, description: "The host on which it runs, without spaces and slashes."}
+                host: {type: string, maxLength: 255, minLength: 1, description: 'The host on which it runs, without spaces and slashes.'}
                 started_at: {type: string, format: date-time, nullable: true}
-                finished_at: {type: string, format: date-time, nullable: true, description: "null: it still runs."}
-                exit_code:
-                  type: integer
-                  minimum: -2147483648
-                  maximum: 4294967295
-                  nullable: true
-                  description: "0: it succeeded. null at the end: it could not be started, or ended in another way."
-                error: {type: string, maxLength: 100000, nullable: true, description: "Why it failed. The first 500 characters are kept."}
-                output_size: {type: integer, minimum: 0, maximum: 9007199254740992, nullable: true, description: "How many bytes it has written."}
-                cpu_seconds: {type: number, minimum: 0, maximum: 1000000000, nullable: true, description: "Its processor time."}
-                max_memory: {type: integer, minimum: 0, maximum: 9007199254740992, nullable: true, description: "Its peak memory in bytes."}
-                command: {type: string, maxLength: 100000, nullable: true, description: "Its command line. The first 1000 characters are kept."}
-                now:
-                  type: string
-                  format: date-time
-                  nullable: true
-                  description: The host's time when it sends the request. The server uses it to correct the other times.
-            example: {host: db1, started_at: "2026-12-20T02:30:00Z", finished_at: "2026-12-20T02:31:12Z", exit_code: 0}
+                finished_at: {type: string, format: date-time, nullable: true, description: 'null: it still runs.'}
+                exit_code: {type: integer, minimum: -2147483648, nullable: true, maximum: 4294967295, description: '0: it succeeded. null
+                    at the end: it could not be started, or ended in another way.'}
+                error: {type: string, maxLength: 100000, nullable: true, description: Why it failed. The first 500 characters are kept.}
+                output_size: {type: integer, maximum: 9007199254740992, minimum: 0, nullable: true, description: How many bytes it has
+                    written.}
+                cpu_seconds: {type: number, maximum: 1000000000, minimum: 0, nullable: true, description: Its processor time.}
+                max_memory: {type: integer, maximum: 9007199254740992, minimum: 0, nullable: true, description: Its peak memory in bytes.}
+                command: {type: string, maxLength: 100000, nullable: true, description: Its command line. The first 1000 characters are
+                    kept.}
+                now: {type: string, format: date-time, nullable: true, description: The host's time when it sends the request. The server
+                    uses it to correct the other times.}
+              example: {host: db1, started_at: '2026-12-20T02:30:00Z', finished_at: '2026-12-20T02:31:12Z', exit_code: 0}
       responses:
-        "200": &recorded
+        '200':
           description: The report is stored. `execution` is the id of the run's execution.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Recorded"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recorded'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/records/{id}/output:
-    parameters: [{$ref: "#/components/parameters/Job"}, *runId]
     put:
-      tags: [executions]
       operationId: putRecordOutput
       x-needs: run
+      tags: [executions]
       summary: Store part of the output of a run that was reported, or will be.
       parameters:
-        - name: offset
-          in: query
-          description: The place of the body's first byte in the output.
-          schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}
-      requestBody:
-        description: The bytes, at most 16 MiB. Sending them again changes nothing.
-        content: {application/octet-stream: {schema: {type: string, format: binary}}}
-      responses:
-        "200": *recorded
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/recipients:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [notifications]
-      operationId: recipients
-      x-needs: view
-      summary: Who is told about a job, and of what.
-      responses:
-        "200":
-          description: The channels that the server would choose now.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Recipients"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/jobs/{job}/ping:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    get:
-      tags: [executions]
-      operationId: pingUrl
-      x-needs: edit
-      summary: The URL at which the runs of a job that runs elsewhere can be reported without a token.
-      description: The first request creates it. Needs a token with the scope `write`.
-      responses:
-        "200": &pingUrl
-          description: The URL.
-          content: {application/json: {schema: {$ref: "#/components/schemas/PingUrl"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    post:
-      tags: [executions]
-      operationId: renewPingUrl
-      x-needs: edit
-      summary: Replace the URL by a new one. The old one no longer works.
-      responses:
-        "200": *pingUrl
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/ping/{key}:
-    parameters:
-      - &pingKey {name: key, in: path, required: true, schema: {type: string, minLength: 1}}
-      - &rid
-        name: rid
-        in: query
-        description: Identifies the run, so that pings of overlapping runs are told apart.
-        schema: {type: string, maxLength: 59, pattern: "^[A-Za-z0-9-]*$"}
-    get:
-      tags: [executions]
-      operationId: ping
-      x-needs: nothing
-      summary: Report that a run has succeeded. Needs no token.
-      security: [{}]
-      responses: &pinged
-        "200": {description: The ping is stored., content: {text/plain: {schema: {type: string, enum: [OK]}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    post:
-      tags: [executions]
-      operationId: pingWithOutput
-      x-needs: nothing
-      summary: Report that a run has succeeded, with its output. Needs no token.
-      security: [{}]
-      requestBody: &pingOutput
-        description: Output of the run. The last 100,000 bytes are kept.
-        content: {text/plain: {schema: {type: string}}}
-      responses: *pinged
-
-  /v1/ping/{key}/{signal}:
-    parameters:
-      - *pingKey
-      - *rid
-      - name: signal
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
         in: path
         required: true
-        description: |
-          `start`: a run has started. `fail`: it has failed. A number from 0 to 255: it has ended with this exit code.
-          `log`: only add the body to the output.
-        schema: {type: string, pattern: "^(start|fail|log|[0-9]{1,3})$"}
+        schema: {type: string, minLength: 1}
+      - name: id
+        description: The id that the host gives to the run. It must be unique for the job.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9-]+$'}
+      - name: offset
+        description: The place of the body's first byte in the output.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}
+      requestBody:
+        description: The bytes, at most 16 MiB. Sending them again changes nothing.
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        '200':
+          description: The report is stored. `execution` is the id of the run's execution.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recorded'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/run:
+    post:
+      operationId: runJob
+      x-needs: run
+      tags: [jobs]
+      summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                at: {type: string, format: date-time, nullable: true, description: 'When to run; default: now. Pauses, exclusions, `disabled`
+                    and `catchup` affect a run at a later time like a fire of the schedule.'}
+                type: {type: string, maxLength: 100, nullable: true, description: 'Free text, such as `deploy`.'}
+                description: {type: string, maxLength: 1000, nullable: true}
+                parameters:
+                  type: object
+                  additionalProperties: {}
+                  maxProperties: 100
+                  nullable: true
+                  description: Values of the job's parameters, as strings or as JSON values of their types.
+                env:
+                  type: object
+                  additionalProperties: {type: string}
+                  nullable: true
+                  description: Added to the run's environment; at most 64,000 bytes.
+      responses:
+        '200':
+          description: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a leader.
+          headers:
+            Location:
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  required: [run]
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/runs/{run}:
     get:
+      operationId: getRun
+      x-needs: view
       tags: [executions]
+      summary: How far a run has come, and its executions. Every run is found from the moment it is triggered.
+      description: An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used again.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: run
+        description: The run's `run_id`.
+        in: path
+        required: true
+        schema: {$ref: '#/components/schemas/RunId'}
+      - name: output_size_limit
+        description: 'Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
+          `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.'
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992}
+      - name: last_line
+        description: Include the last line of each output as `last_line`.
+        in: query
+        schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RunResult'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/switch:
+    delete:
+      operationId: cancelSwitch
+      x-needs: edit
+      tags: [jobs]
+      summary: Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: The job stays on its side.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Move'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: finishSwitch
+      x-needs: edit
+      tags: [jobs]
+      summary: End a switch by hand, after you have stopped or started the job at its old scheduler.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                at: {type: string, format: date-time, nullable: true, description: 'When you did that; now, if it is not given.'}
+      responses:
+        '200':
+          description: The job is on the other side.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Move'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/take:
+    post:
+      operationId: takeOver
+      x-needs: edit
+      tags: [jobs]
+      summary: Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
+      description: Asking again changes nothing. Dependent jobs move with their parents.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                by_hand: {type: boolean, nullable: true, default: false, description: 'Only let the job''s fires wait. You switch the
+                    old scheduler, and then send `POST /v1/jobs/{job}/switch`.'}
+      responses:
+        '202':
+          description: The request is stored. `GET /v1/moves` shows its progress.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Move'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/toggle:
+    post:
+      operationId: toggleJob
+      x-needs: edit
+      tags: [jobs]
+      summary: Disable an enabled job, or enable a disabled one.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      - name: If-Match
+        in: header
+        description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
+        schema: {type: string}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      responses:
+        '200':
+          description: The stored job, with any warnings; with `runoncreate` also the group of its run.
+          headers:
+            ETag:
+              description: The revision of the job's definition.
+              required: true
+              schema: {type: string}
+            Location:
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                allOf:
+                - {$ref: '#/components/schemas/Job'}
+                - type: object
+                  properties:
+                    run: {$ref: '#/components/schemas/Run'}
+                    warnings: {$ref: '#/components/schemas/Warnings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/jobs/{job}/triggers:
+    get:
+      operationId: jobTriggers
+      x-needs: view
+      tags: [jobs]
+      summary: A job's triggers whose runs have not started, the earliest first.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Trigger'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs/{job}/triggers/{group}:
+    delete:
+      operationId: cancelTrigger
+      x-needs: run
+      tags: [jobs]
+      summary: Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: group
+        description: The run's `run_id`.
+        in: path
+        required: true
+        schema: {$ref: '#/components/schemas/RunId'}
+      responses:
+        '200':
+          description: The cancelled trigger.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Trigger'}
+        '202':
+          description: The leader has not cancelled it yet.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Trigger'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/join-command:
+    get:
+      operationId: joinCommand
+      x-needs: admin
+      tags: [cluster]
+      summary: The command line that starts another node. It has the cluster's key, so the request is audited.
+      parameters:
+      - name: agent
+        description: For a node that only runs jobs, instead of a server.
+        in: query
+        schema: {type: boolean}
+      responses:
+        '200':
+          description: The command line, and what else the node needs.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/JoinCommand'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/keyring:
+    get:
+      operationId: listKeys
+      x-needs: admin
+      tags: [cluster]
+      summary: The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyReport'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: Gossip is not encrypted in this cluster.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/keyring/install:
+    post:
+      operationId: installKey
+      x-needs: admin
+      tags: [cluster]
+      summary: Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [key]
+              properties:
+                key: {type: string, description: 'Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it.'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyReport'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: Gossip is not encrypted in this cluster.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/keyring/remove:
+    post:
+      operationId: removeKey
+      x-needs: admin
+      tags: [cluster]
+      summary: Remove a key from all nodes. It must not be in use. Unless `complete` is true, repeat the request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [key]
+              properties:
+                key: {type: string, description: 'Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it.'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyReport'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: Gossip is not encrypted in this cluster.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/keyring/use:
+    post:
+      operationId: useKey
+      x-needs: admin
+      tags: [cluster]
+      summary: Make all nodes encrypt with an installed key. Unless `complete` is true, repeat the request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [key]
+              properties:
+                key: {type: string, description: 'Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it.'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyReport'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: Gossip is not encrypted in this cluster.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/leader:
+    get:
+      operationId: leader
+      x-needs: sign-in
+      tags: [cluster]
+      summary: The leader.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/leave:
+    post:
+      operationId: leave
+      x-needs: admin
+      tags: [cluster]
+      summary: Make this node leave the cluster and stop.
+      responses:
+        '200':
+          description: The node is leaving. These members remain.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/links:
+    get:
+      operationId: links
+      x-needs: view
+      tags: [links]
+      summary: The signed links of all jobs, without their paths. Returns the links, the oldest first.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Link'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/links/{job}/{token}:
+    get:
+      operationId: askLink
+      x-needs: nothing
+      tags: [links]
+      summary: A page with a button that uses the link. The page itself does not run the job. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: token
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            text/html:
+              schema: {type: string}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410':
+          description: The link has expired or has been used.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: useLink
+      x-needs: nothing
+      tags: [links]
+      summary: Run the link's job. Needs no token, and ignores the body.
+      security:
+      - {}
+      parameters:
+      - name: job
+        description: The job's name, or the one that it had in dsari or another system (`hash_id`).
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: token
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      responses:
+        '200':
+          description: The trigger is stored.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/UsedLink'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410':
+          description: The link has expired or has been used.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/members:
+    get:
+      operationId: members
+      x-needs: sign-in
+      tags: [cluster]
+      summary: All known nodes.
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/moves:
+    get:
+      operationId: moves
+      x-needs: view
+      tags: [jobs]
+      summary: The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Move'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes:
+    get:
+      operationId: nodes
+      x-needs: sign-in
+      tags: [cluster]
+      summary: The nodes, with the number of executions on each. Sorted by name.
+      parameters:
+      - name: tags
+        description: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
+        in: query
+        style: deepObject
+        explode: true
+        schema:
+          type: object
+          additionalProperties: {type: string}
+      - name: executor
+        description: Leaves out the nodes whose limits forbid jobs with this executor.
+        in: query
+        schema: {type: string}
+      - name: su
+        description: With `executor=shell`, the job's user. The default is the agent's user.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Node'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes/{node}:
+    delete:
+      operationId: removeNode
+      x-needs: admin
+      tags: [cluster]
+      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '204': {description: No Content.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+    get:
+      operationId: node
+      x-needs: sign-in
+      tags: [cluster]
+      summary: A node, and the jobs that can run on it.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: limit
+        description: Of the jobs.
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NodeWithJobs'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes/{node}/drain:
+    post:
+      operationId: drain
+      x-needs: admin
+      tags: [cluster]
+      summary: Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same node.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/nodes/{node}/impact:
+    get:
+      operationId: nodeImpact
+      x-needs: sign-in
+      tags: [cluster]
+      summary: The jobs that have no node, or fewer, while this one is drained, down or gone.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: limit
+        description: Of each list.
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        '200':
+          description: The jobs. They are the same whether the node is in service or not.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NodeImpact'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes/{node}/leave:
+    post:
+      operationId: dismiss
+      x-needs: admin
+      tags: [cluster]
+      summary: Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: The node has agreed to leave.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The node is not running, or does not answer.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes/{node}/undrain:
+    post:
+      operationId: undrain
+      x-needs: admin
+      tags: [cluster]
+      summary: Stop draining a node.
+      parameters:
+      - name: node
+        description: The node's name.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Member'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/notifications:
+    get:
+      operationId: notifications
+      x-needs: view
+      tags: [notifications]
+      summary: The latest notifications, newest first.
+      description: They are kept for 30 days, but at most 500.
+      parameters:
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 500, default: 100}
+      - name: job
+        description: Only about this job.
+        in: query
+        schema: {type: string}
+      - name: channel
+        description: Only to this channel.
+        in: query
+        schema: {type: string}
+      - name: since
+        description: Only those made at this time or later.
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        description: Only those made at this time or earlier.
+        in: query
+        schema: {type: string, format: date-time}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Notification'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/notifications/preview:
+    post:
+      operationId: previewRecipients
+      x-needs: view
+      tags: [notifications]
+      summary: Who would be told about a job, without creating it.
+      requestBody:
+        description: The fields of a job that decide who is told. Others are ignored.
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                notify: {$ref: '#/components/schemas/NotifyFields'}
+                tags:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 1000}
+                  maxProperties: 100
+                  nullable: true
+                metadata:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 100000}
+                  maxProperties: 100
+                  nullable: true
+                concurrency_groups:
+                  type: array
+                  items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
+                  maxItems: 10
+                  nullable: true
+                owner: {type: string, maxLength: 1000, nullable: true}
+                owner_email: {type: string, maxLength: 1000, nullable: true}
+                name: {type: string, nullable: true}
+      responses:
+        '200':
+          description: The channels that the server would choose now.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Recipients'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/notifiers:
+    get:
+      operationId: notifiers
+      x-needs: sign-in
+      tags: [notifications]
+      summary: The notifiers of packages that channels can use.
+      responses:
+        '200':
+          description: The notifiers that this server has, by name.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Notifier'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/openapi.yaml:
+    get:
+      operationId: openapi
+      x-needs: sign-in
+      tags: [cluster]
+      summary: This document.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/yaml:
+              schema: {}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/overview:
+    get:
+      operationId: overview
+      x-needs: view
+      tags: [cluster]
+      summary: The cluster's health, running executions, the last day's problems, and upcoming fires. Returns the overview, as this server
+        sees it.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Overview'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/pause:
+    get:
+      operationId: paused
+      x-needs: sign-in
+      tags: [cluster]
+      summary: Whether all scheduling is paused.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Pause'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: pause
+      x-needs: admin
+      tags: [cluster]
+      summary: Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing changes.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                reason: {type: string, nullable: true, maxLength: 1000}
+              nullable: true
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Pause'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/people/{person}:
+    delete:
+      operationId: endPerson
+      x-needs: admin
+      tags: [access]
+      summary: End the sessions and signed links of somebody who leaves, and revoke the token of their name.
+      parameters:
+      - name: person
+        description: The name under which their changes are recorded.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: What has ended, and what they may still have.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaver'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/period:
+    get:
+      operationId: period
+      x-needs: view
+      tags: [cluster]
+      summary: What happened in a period, and which jobs are still broken.
+      description: Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no longer
+        keep all successes of a frequent job; those of the last day are counted nevertheless. An answer may be five seconds old.
+      parameters:
+      - name: since
+        description: 'Earliest group, as a time. Default: 24 hours before `until`.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: until
+        description: 'Latest group, as a time. Default: the end of this minute.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: worst_first
+        description: 'Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or silenced it;
+          it fails or doesn''t run, and is not just late or slow; it blocks more jobs; it has been broken for longer.'
+        in: query
+        schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Period'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/ping/{key}:
+    get:
+      operationId: ping
+      x-needs: nothing
+      tags: [executions]
+      summary: Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: key
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: rid
+        description: Identifies the run, so that pings of overlapping runs are told apart.
+        in: query
+        schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
+      responses:
+        '200':
+          description: The ping is stored.
+          content:
+            text/plain:
+              schema:
+                type: string
+                enum: [OK]
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
+      operationId: pingWithOutput
+      x-needs: nothing
+      tags: [executions]
+      summary: Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: key
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: rid
+        description: Identifies the run, so that pings of overlapping runs are told apart.
+        in: query
+        schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
+      requestBody:
+        description: Output of the run. The last 100,000 bytes are kept.
+        content:
+          text/plain:
+            schema: {type: string}
+      responses:
+        '200':
+          description: The ping is stored.
+          content:
+            text/plain:
+              schema:
+                type: string
+                enum: [OK]
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/ping/{key}/{signal}:
+    get:
       operationId: pingSignal
       x-needs: nothing
-      summary: Report the start or the end of a run. Needs no token.
-      security: [{}]
-      responses: *pinged
-    post:
       tags: [executions]
+      summary: Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: key
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: signal
+        description: '`start`: a run has started. `fail`: it has failed. A number from 0 to 255: it has ended with this exit code. `log`:
+          only add the body to the output.'
+        in: path
+        required: true
+        schema: {type: string, pattern: '^(start|fail|log|[0-9]{1,3})$'}
+      - name: rid
+        description: Identifies the run, so that pings of overlapping runs are told apart.
+        in: query
+        schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
+      responses:
+        '200':
+          description: The ping is stored.
+          content:
+            text/plain:
+              schema:
+                type: string
+                enum: [OK]
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    post:
       operationId: pingSignalWithOutput
       x-needs: nothing
-      summary: Report the start or the end of a run, with output. Needs no token.
-      security: [{}]
-      requestBody: *pingOutput
-      responses: *pinged
-
-  /v1/jobs/{job}/executions/{execution}:
-    parameters: [{$ref: "#/components/parameters/Job"}, {$ref: "#/components/parameters/Execution"}]
-    get:
       tags: [executions]
-      operationId: getExecution
-      x-needs: view
-      summary: An execution.
+      summary: Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
+      security:
+      - {}
       parameters:
-        - {$ref: "#/components/parameters/OutputSizeLimit"}
+      - name: key
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      - name: signal
+        description: '`start`: a run has started. `fail`: it has failed. A number from 0 to 255: it has ended with this exit code. `log`:
+          only add the body to the output.'
+        in: path
+        required: true
+        schema: {type: string, pattern: '^(start|fail|log|[0-9]{1,3})$'}
+      - name: rid
+        description: Identifies the run, so that pings of overlapping runs are told apart.
+        in: query
+        schema: {type: string, maxLength: 59, pattern: '^[A-Za-z0-9-]*$'}
+      requestBody:
+        description: Output of the run. The last 100,000 bytes are kept.
+        content:
+          text/plain:
+            schema: {type: string}
       responses:
-        "200":
-          description: The execution.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Execution"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/executions/{execution}/output:
-    parameters: [{$ref: "#/components/parameters/Job"}, {$ref: "#/components/parameters/Execution"}]
-    get:
-      tags: [executions]
-      operationId: getOutput
-      x-needs: output
-      summary: An execution's output, byte for byte, or a live stream of it.
-      parameters:
-        - name: offset
-          in: query
-          description: The first byte to return. A negative number counts from the end.
-          schema: {type: integer, minimum: -9007199254740992, maximum: 9007199254740992, default: 0}
-        - name: follow
-          in: query
-          description: |
-            Answer with server-sent events: `output` with `{"offset": 0, "data": "text"}`, and at the end `end` with
-            the execution. An event's id is the offset at which to resume.
-          allowEmptyValue: true
-          schema: {$ref: "#/components/schemas/Switch"}
-        - name: times
-          in: query
-          description: |
-            With `follow`: send the event `times` before `end`, if the execution has time stamps. Its data is
-            `{"lines": 120, "precision_seconds": 1, "marks": [{"line": 1, "time": "2026-11-01T02:30:00Z"}]}`. `lines`
-            counts all lines, also those that are no longer stored. A mark says when a line began. The lines up to the
-            next mark began less than `precision_seconds` later.
-          allowEmptyValue: true
-          schema: {$ref: "#/components/schemas/Switch"}
-        - name: Last-Event-ID
-          in: header
-          description: Resumes after the event with this id.
-          schema: {type: string}
-      responses:
-        "200":
-          description: The stored output from the offset up to the first byte that is missing.
-          headers:
-            X-Output-Start:
-              description: The offset of the first returned byte. It is larger than the requested one if earlier bytes are no longer stored.
-              schema: {type: string}
-            X-Output-Size: {description: "The end of what is stored, in bytes.", schema: {type: string}}
+        '200':
+          description: The ping is stored.
           content:
-            text/plain: {schema: {type: string}}
-            text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/jobs/{job}/executions/{execution}/kill:
-    parameters: [{$ref: "#/components/parameters/Job"}, {$ref: "#/components/parameters/Execution"}]
+            text/plain:
+              schema:
+                type: string
+                enum: [OK]
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/raft/peers:
+    get:
+      operationId: peers
+      x-needs: sign-in
+      tags: [cluster]
+      summary: The servers that elect the leader, as seen by this one. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Peer'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/recent:
+    get:
+      operationId: recent
+      x-needs: view
+      tags: [executions]
+      summary: The latest executions of several jobs, in a compact form.
+      parameters:
+      - name: job
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          maxItems: 200
+      - name: limit
+        description: Runs of each job.
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 50, default: 15}
+      responses:
+        '200':
+          description: By job, newest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties:
+                  type: array
+                  items: {$ref: '#/components/schemas/Tick'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/recipients:
+    get:
+      operationId: recipientsOfJobs
+      x-needs: view
+      tags: [notifications]
+      summary: Who is told about each of several jobs.
+      parameters:
+      - name: job
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          maxItems: 200
+      responses:
+        '200':
+          description: By job.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: {$ref: '#/components/schemas/Recipients'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/restore:
     post:
-      tags: [executions]
-      operationId: killExecution
+      operationId: restore
+      x-needs: admin
+      tags: [jobs]
+      summary: Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
+      description: If no job can be stored, the answer is an error.
+      parameters:
+      - name: atomic
+        description: If one job can't be stored, store none, and answer with an error.
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      - name: warnings
+        description: "Answer `success create NAME (warning: \u2026)` for a job that lacks a channel, a secret, a calendar or mail for\
+          \ its owner."
+        in: query
+        allowEmptyValue: true
+        schema: {type: string}
+      requestBody:
+        description: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form (`multipart/form-data`).
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              items: {$ref: '#/components/schemas/JobDefinition'}
+      responses:
+        '200':
+          description: 'A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`.'
+          content:
+            application/json:
+              schema: {type: string}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/retention:
+    get:
+      operationId: retention
+      x-needs: view
+      tags: [cluster]
+      summary: How much the history keeps of each job, unless the job has limits of its own.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Retention'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/roles:
+    get:
+      operationId: roles
+      x-needs: sign-in
+      tags: [access]
+      summary: The roles. Only administrators see those that neither are built in nor are their own. Returns the roles, the built-in ones
+        first.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Role'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/roles/{role}:
+    delete:
+      operationId: deleteRole
+      x-needs: admin
+      tags: [access]
+      summary: Delete a role that no token has. Returns the role as it was.
+      parameters:
+      - name: role
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Role'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    get:
+      operationId: role
+      x-needs: sign-in
+      tags: [access]
+      summary: A role.
+      parameters:
+      - name: role
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Role'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    put:
+      operationId: putRole
+      x-needs: admin
+      tags: [access]
+      summary: Create or replace a role. It counts at once for everybody who has it.
+      parameters:
+      - name: role
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RoleFields'}
+      responses:
+        '200':
+          description: The role, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Role'}
+        '201':
+          description: The new role.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Role'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/schedule/heatmap:
+    get:
+      operationId: heatmap
+      x-needs: view
+      tags: [schedules]
+      summary: The number of fires in each minute, in total, by node tag and by job.
+      parameters:
+      - name: minutes
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 1440, default: 60}
+      - name: start
+        description: 'The first minute. Default: the current one.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: jobs
+        description: Whether to name the jobs.
+        in: query
+        schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: The number of fires per minute, without excluded ones.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Heatmap'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/schedule/preview:
+    post:
+      operationId: previewSchedule
+      x-needs: sign-in
+      tags: [schedules]
+      summary: The next fires of any schedule, without creating a job.
+      requestBody:
+        description: The fields of a job that say when it fires.
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                timezone: {type: string, maxLength: 1000, nullable: true}
+                schedule: {type: string, nullable: true}
+                schedules:
+                  type: array
+                  items: {$ref: '#/components/schemas/ScheduleEntry'}
+                  maxItems: 20
+                  nullable: true
+                spread: {type: string, nullable: true}
+                calendars:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  maxItems: 20
+                  nullable: true
+                blackouts:
+                  type: array
+                  items: {$ref: '#/components/schemas/Blackout'}
+                  maxItems: 20
+                  nullable: true
+                hash:
+                  type: string
+                  enum: [independent, dsari, null]
+                  nullable: true
+                  default: independent
+                hash_id: {type: string, maxLength: 1000, nullable: true}
+                starts_at: {type: string, format: date-time, nullable: true}
+                expires_at: {type: string, format: date-time, nullable: true}
+                name: {type: string, nullable: true, description: 'The job''s name, from which `H`, `R` and `~` are drawn.'}
+                count: {type: integer, minimum: 1, maximum: 1000, nullable: true, default: 5}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Fires'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/search:
+    get:
+      operationId: searchJobs
+      x-needs: view
+      tags: [jobs]
+      summary: The jobs that fit some words best.
+      description: It finds the same jobs as `GET /v1/jobs?search=`. First come those whose name or display name is the text, then those
+        where it begins with it, then those where it has all the words.
+      parameters:
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 100, default: 10}
+      - name: search
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: How many jobs have the words.
+              schema: {type: integer}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Job'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/secrets:
+    get:
+      operationId: secrets
+      x-needs: edit
+      tags: [jobs]
+      summary: The secrets that your roles cover, by name, without their values.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Secret'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/secrets/{secret}:
+    delete:
+      operationId: deleteSecret
+      x-needs: edit
+      tags: [jobs]
+      summary: Delete a secret that no job uses. Returns the secret as it was.
+      parameters:
+      - name: secret
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Secret'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+    put:
+      operationId: putSecret
+      x-needs: edit
+      tags: [jobs]
+      summary: Create or change a secret.
+      description: 'Jobs name it as `{secret: NAME}` in their environment. The value is encrypted in the store and can''t be read back.
+        It is used from the next run on. Omitted fields stay as they are.'
+      parameters:
+      - name: secret
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
+      - name: If-None-Match
+        in: header
+        description: '`*`: only create it, and respond with 412 if it already exists.'
+        schema: {type: string}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                value: {type: string, maxLength: 20000, minLength: 1, nullable: true, description: A new secret needs it.}
+                description: {type: string, maxLength: 1000, nullable: true}
+      responses:
+        '200':
+          description: The secret, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Secret'}
+        '201':
+          description: The new secret.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Secret'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '412': {$ref: '#/components/responses/PreconditionFailed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/sessions:
+    get:
+      operationId: sessions
+      x-needs: admin
+      tags: [access]
+      summary: The sessions of people who have signed in at the identity provider, newest first.
+      responses:
+        '200':
+          description: Those that have not ended.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Session'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/sessions/{session}:
+    delete:
+      operationId: endSession
+      x-needs: admin
+      tags: [access]
+      summary: End a session. Returns the session, as it was.
+      parameters:
+      - name: session
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Session'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/settings:
+    get:
+      operationId: settings
+      x-needs: view-all
+      tags: [cluster]
+      summary: The settings of the whole cluster.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterSettings'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    put:
+      operationId: putSettings
+      x-needs: admin
+      tags: [cluster]
+      summary: Replace the settings of the whole cluster. They apply to all executions that start from now on.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                env:
+                  type: object
+                  maxProperties: 100
+                  additionalProperties: {type: string, maxLength: 1000}
+                  nullable: true
+                  description: The environment of every run. Variables of the job or the trigger override it.
+                timezone: {type: string, maxLength: 1000, nullable: true, description: 'The IANA name of the time zone of jobs that name
+                    none, from the next second on. Without it, the zone stays. With it, `env` stays if it is left out.'}
+      responses:
+        '200':
+          description: The settings, as changed.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterSettings'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/sign-in:
+    get:
+      operationId: signInOffer
+      x-needs: nothing
+      tags: [access]
+      summary: How people can sign in to the dashboard. Needs no token.
+      security:
+      - {}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignIn'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/sign-in/callback:
+    get:
+      operationId: finishSignIn
+      x-needs: nothing
+      tags: [access]
+      summary: Begin a session for a browser that comes back from the identity provider. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: code
+        in: query
+        schema: {type: string}
+      - name: state
+        in: query
+        schema: {type: string}
+      responses:
+        '302': {description: To the dashboard.}
+        '400':
+          description: A page that says why nobody is signed in.
+          content:
+            text/html:
+              schema: {type: string}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '502':
+          description: A page that says that the identity provider does not answer.
+          content:
+            text/html:
+              schema: {type: string}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/sign-in/ended:
+    post:
+      operationId: endedAtProvider
+      x-needs: nothing
+      tags: [access]
+      summary: End the sessions of somebody who has signed out at the identity provider (OpenID Connect Back-Channel Logout). Returns
+        how many sessions there were.
+      security:
+      - {}
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema:
+              type: object
+              required: [logout_token]
+              properties:
+                logout_token: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EndedSessions'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/sign-in/start:
+    get:
+      operationId: startSignIn
+      x-needs: nothing
+      tags: [access]
+      summary: Send a browser to the identity provider. Needs no token.
+      security:
+      - {}
+      parameters:
+      - name: page
+        in: query
+        schema: {type: string}
+      responses:
+        '302': {description: To the provider.}
+        '400':
+          description: A page that says why nobody is signed in.
+          content:
+            text/html:
+              schema: {type: string}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '502':
+          description: A page that says that the identity provider does not answer.
+          content:
+            text/html:
+              schema: {type: string}
+  /v1/sign-out:
+    post:
+      operationId: signOut
+      x-needs: sign-in
+      tags: [access]
+      summary: End the session of the browser that sends this.
+      responses:
+        '200':
+          description: Where the browser also ends its session at the identity provider; null if that has no such page.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SignedOut'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/silences:
+    get:
+      operationId: silences
+      x-needs: view
+      tags: [notifications]
+      summary: The silences, maintenance windows and taken failures that are not over, the oldest first.
+      parameters:
+      - name: job
+        description: Only those that name this job, also by a pattern.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: The silences that concern jobs that the caller may see.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Silence'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: createSilence
       x-needs: run
-      summary: End an execution by sending TERM to its whole process group, and KILL after its grace period.
-      responses:
-        "200":
-          description: The execution. It may not have ended yet.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Execution"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/executions:
-    get:
-      tags: [executions]
-      operationId: listExecutions
-      x-needs: view
-      summary: The executions of all jobs, or of the one that `job` names, newest first.
+      tags: [notifications]
+      summary: Hold back the messages for which every given condition holds. Runs and checks go on.
+      description: 'The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it ends,
+        people are told what is still broken. A cluster has at most 1,000 silences.'
       parameters:
-        - {name: job, in: query, schema: {type: string}}
-        - {$ref: "#/components/parameters/RunId"}
-        - {name: group, in: query, description: "As `run_id`.", schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}}
-        - name: status
-          in: query
-          description: One state or several, separated by commas.
-          style: form
-          explode: false
-          schema: {type: array, items: {$ref: "#/components/schemas/State"}}
-        - {name: node, in: query, schema: {type: string}}
-        - {name: since, in: query, description: "Earliest group, as a time.", schema: {type: string, format: date-time}}
-        - {name: until, in: query, description: "Latest group, as a time.", schema: {type: string, format: date-time}}
-        - {$ref: "#/components/parameters/ExitCode"}
-        - {$ref: "#/components/parameters/TriggerType"}
-        - {$ref: "#/components/parameters/Late"}
-        - {$ref: "#/components/parameters/OutputText"}
-        - {$ref: "#/components/parameters/IgnoreCase"}
-        - {$ref: "#/components/parameters/JobTags"}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-        - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string}}
-        - {$ref: "#/components/parameters/OutputSizeLimit"}
-        - {$ref: "#/components/parameters/LastLine"}
-        - name: _sort
-          in: query
-          description: Sorts the executions within each page.
-          schema:
-            type: string
-            enum: [id, started_at, finished_at, group, attempt, job_name, node_name, success, state]
-        - {$ref: "#/components/parameters/OrderDescending"}
-      responses: *executionsResponses
-
-  /v1/executions/{execution}:
-    parameters: [{$ref: "#/components/parameters/Execution"}]
-    get:
-      tags: [executions]
-      operationId: findExecution
-      x-needs: view
-      summary: The execution with this id, whatever its job.
+      - name: Idempotency-Key
+        in: header
+        description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
+          24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
+          and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is
+          refused or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest
+          50,000. Routes that don''t list this header ignore it.'
+        schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                jobs:
+                  type: array
+                  items: {type: string, maxLength: 1000, minLength: 1}
+                  maxItems: 100
+                  nullable: true
+                  description: Names of jobs. `*` stands for any text.
+                nodes:
+                  type: array
+                  items: {type: string, maxLength: 1000, minLength: 1}
+                  maxItems: 100
+                  nullable: true
+                  description: 'Names of nodes: their alarms, and runs that failed only there.'
+                channels:
+                  type: array
+                  items: {type: string, maxLength: 1000, minLength: 1}
+                  maxItems: 100
+                  nullable: true
+                  description: Names of channels, or `owner`.
+                for: {type: string, nullable: true, description: 'How long it lasts, such as 2h.'}
+                until: {type: string, format: date-time, nullable: true, description: 'When it ends, instead of `for`.'}
+                until_success: {type: boolean, nullable: true, description: 'Whether it ends when its job works again. By default it does
+                    if it names exactly one job, has no windows, and that job is broken now or no end is given.'}
+                windows:
+                  type: array
+                  items: {$ref: '#/components/schemas/Blackout'}
+                  maxItems: 20
+                  nullable: true
+                  description: The times when it applies, for a maintenance window. Their default time zone is the cluster's.
+                reason: {type: string, maxLength: 1000, nullable: true}
+                name: {type: string, maxLength: 60, nullable: true, description: 'The caller''s name, to show instead of `api`. A server
+                    that demands a sign-in ignores it.'}
+              example:
+                jobs: [db-*]
+                for: 2h
+                reason: The database moves
+              additionalProperties: false
+      responses:
+        '201':
+          description: Created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Silence'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '422': {$ref: '#/components/responses/KeyReused'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/silences/{silence}:
+    delete:
+      operationId: deleteSilence
+      x-needs: run
+      tags: [notifications]
+      summary: End a silence. People are told what is still broken. Returns the silence as it was.
       parameters:
-        - {$ref: "#/components/parameters/OutputSizeLimit"}
+      - name: silence
+        description: The silence's id.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1}
       responses:
-        "200":
-          description: The execution.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Execution"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409":
-          description: Several jobs have an execution with this id. The error names them.
-          content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/busy:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Silence'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/sources:
     get:
-      tags: [executions]
-      operationId: busy
-      x-needs: view
-      summary: The running executions in the whole cluster, oldest first.
+      operationId: sources
+      x-needs: view-all
+      tags: [jobs]
+      summary: This server's job directory and its state. Returns a list with the directory, or an empty list.
       responses:
-        "200":
-          description: The executions.
-          headers: {X-Total-Count: {$ref: "#/components/headers/TotalCount"}}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Execution"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Source'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/standby:
+    get:
+      operationId: standby
+      x-needs: sign-in
+      tags: [cluster]
+      summary: Whether this cluster schedules or stands by for another one.
+      description: A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start runs.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Standby'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/standby/exchange:
+    post:
+      operationId: exchange
+      x-needs: admin
+      tags: [cluster]
+      summary: Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes over. Returns
+        the role of this cluster, and its records. Secrets are encrypted.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {type: object}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/standby/follow:
+    post:
+      operationId: followOther
+      x-needs: admin
+      tags: [cluster]
+      summary: Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Standby'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/standby/promote:
+    post:
+      operationId: promote
+      x-needs: admin
+      tags: [cluster]
+      summary: Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
+      parameters:
+      - name: force
+        description: Take over even if the other cluster answers but can't be stopped.
+        in: query
+        schema: {type: boolean}
+      responses:
+        '200':
+          description: This cluster schedules, or is still `switching`.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Standby'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/stats:
     get:
-      tags: [executions]
       operationId: stats
       x-needs: view
+      tags: [executions]
       summary: The number of successes and failures on each of the last days (UTC), oldest first.
       description: Callers who see only some jobs get the number of those that the history still has.
       parameters:
-        - {name: days, in: query, schema: {type: integer, minimum: 1, maximum: 365, default: 30}}
+      - name: days
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 365, default: 30}
       responses:
-        "200":
-          description: The counts.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Stats"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/events:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Stats'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/store:
     get:
+      operationId: store
+      x-needs: view-all
       tags: [cluster]
-      operationId: events
+      summary: The kind of store, and the servers that keep an embedded one. Returns the store, as this server sees it.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterStore'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/timeline:
+    get:
+      operationId: timeline
       x-needs: view
-      summary: |
-        Server-sent events, without replay: `ready` first, then `job` {change, name, job}, `execution` (without output), `trigger`
-        {change, job_name, group, run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group` and `channel` {change, name},
-        `notification` and `silence` {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked for, `overview`,
-        as of `/v1/overview`, at most once a second, and `activity`, as in `/v1/activity`.
-        `change` is `created`, `changed` or `deleted`; a trigger that is deleted has begun, or was cancelled.
-        A reader that does not keep up is dropped. The stream also ends when its reader's roles change. If a job changes so that
-        they no longer cover it, the reader learns that it was deleted.
+      tags: [schedules]
+      summary: Past runs and fires to come as bars, in rows by job, node or concurrency group.
+      description: Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out. Nodes
+        are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one row.
       parameters:
-        - name: only
-          in: query
-          description: "The events to send, separated by commas. Default: all except `overview` and `activity`."
-          style: form
-          explode: false
-          schema:
-            type: array
-            items:
-              type: string
-              enum: [job, execution, trigger, backfill, drain, group, calendar, channel, notification, silence, leader, pause, overview, activity]
-        - name: job
-          in: query
-          description: Only send events about these jobs. Events that do not concern a job are always sent.
-          explode: true
-          schema: {type: array, maxItems: 200, items: {type: string}}
+      - name: by
+        in: query
+        schema:
+          type: string
+          enum: [group, job, node]
+          default: job
+      - name: from
+        description: 'Default: six hours ago.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: to
+        description: 'From a minute to 32 days after `from`. Default: one day.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: cells
+        description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
+        in: query
+        schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+      - name: offset
+        description: How many rows to skip.
+        in: query
+        schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}
+      - name: limit
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 100, default: 50}
+      - name: search
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        in: query
+        schema: {type: string}
+      - name: group
+        description: A concurrency group of the job.
+        in: query
+        schema: {type: string}
+      - name: job
+        description: Only these jobs.
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+      - name: node
+        description: Only this node, or the jobs that may run on it.
+        in: query
+        schema: {type: string}
       responses:
-        "200":
-          description: The events, as they happen.
-          content: {text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/calendars:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TimelinePage'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/timeline/overlaps:
     get:
+      operationId: comingOverlaps
+      x-needs: view
       tags: [schedules]
-      operationId: calendars
-      x-needs: sign-in
-      summary: The calendars, by name.
-      responses:
-        "200":
-          description: The calendars.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Calendar"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/calendars/{calendar}:
-    parameters:
-      - name: calendar
-        in: path
-        required: true
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    get:
-      tags: [schedules]
-      operationId: calendar
-      x-needs: sign-in
-      summary: A calendar.
-      responses:
-        "200":
-          description: The calendar.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Calendar"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [schedules]
-      operationId: putCalendar
-      x-needs: edit-all
-      summary: Create or replace a calendar. The change applies to later fires.
-      requestBody:
-        content:
-          application/json:
-            schema: {$ref: "#/components/schemas/CalendarDefinition"}
-      responses:
-        "200":
-          description: The calendar, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ChangedCalendar"}}}
-        "201":
-          description: The new calendar.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ChangedCalendar"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [schedules]
-      operationId: deleteCalendar
-      x-needs: edit-all
-      summary: Delete a calendar that no job names.
-      responses:
-        "200":
-          description: The calendar as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Calendar"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/calendars/{calendar}/times:
-    parameters:
-      - name: calendar
-        in: path
-        required: true
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    get:
-      tags: [schedules]
-      operationId: calendarTimes
-      x-needs: sign-in
-      summary: The times of the coming year that a calendar excludes. Adjacent times are joined.
+      summary: Where jobs will overlap if they take their usual time.
+      description: The filters select jobs of which one must take part. Only jobs that the caller may see are considered.
       parameters:
-        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 5}}
+      - name: from
+        description: 'Default: six hours ago.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: to
+        description: 'From a minute to 32 days after `from`. Default: one day.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: search
+        description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
+        in: query
+        schema: {type: string}
+      - name: group
+        description: A concurrency group of the job.
+        in: query
+        schema: {type: string}
+      - name: job
+        description: Only these jobs.
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+      - name: node
+        description: Only this node, or the jobs that may run on it.
+        in: query
+        schema: {type: string}
       responses:
-        "200":
-          description: The times.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ExcludedTimes"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/calendar/preview:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ComingOverlaps'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/timeline/preview:
     post:
+      operationId: previewTimeline
+      x-needs: view
       tags: [schedules]
-      operationId: previewCalendar
-      x-needs: sign-in
-      summary: The times of the coming year that any calendar excludes, without creating it.
+      summary: Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
       parameters:
-        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 5}}
+      - name: from
+        description: 'Default: six hours ago.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: to
+        description: 'From a minute to 32 days after `from`. Default: one day.'
+        in: query
+        schema: {type: string, format: date-time}
+      - name: cells
+        description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
+        in: query
+        schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+      requestBody:
+        description: Either `fire` and `to`, or `schedule`.
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [job]
+              properties:
+                job: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                fire: {type: string, format: date-time, nullable: true, description: One of the job's fires.}
+                to: {type: string, format: date-time, nullable: true, description: Its new time. The other fires of its schedule move
+                    as far.}
+                schedule: {type: string, nullable: true, description: Replaces the job's `schedule`.}
+              additionalProperties: false
+      responses:
+        '200':
+          description: The job with the new schedule.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TimelinePreview'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/tokens:
+    get:
+      operationId: tokens
+      x-needs: admin
+      tags: [access]
+      summary: The tokens that administrators have made. Those of the token file are not among them. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Token'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: createToken
+      x-needs: admin
+      tags: [access]
+      summary: Make a token. Only this answer has its text.
+      description: A server that lets everybody in makes no tokens, because they would protect nothing.
       requestBody:
         content:
           application/json:
-            schema: {$ref: "#/components/schemas/CalendarDefinition"}
+            schema:
+              type: object
+              required: [name, roles]
+              properties:
+                name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The name under which the token's
+                    changes are recorded.}
+                roles:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  maxItems: 20
+                  minItems: 1
+                expires_at: {type: string, format: date-time, nullable: true, description: 'Default: never.'}
+                expires_in: {type: string, nullable: true, description: 'Instead of `expires_at`, a duration such as `90d`.'}
+              additionalProperties: false
       responses:
-        "200":
-          description: The times.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ExcludedTimes"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/search:
-    get:
-      tags: [jobs]
-      operationId: searchJobs
-      x-needs: view
-      summary: The jobs that fit some words best.
-      description: |
-        It finds the same jobs as `GET /v1/jobs?search=`. First come those whose name or display name is the text, then those where it
-        begins with it, then those where it has all the words.
+        '201':
+          description: Created.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NewToken'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/tokens/{token}:
+    delete:
+      operationId: revokeToken
+      x-needs: admin
+      tags: [access]
+      summary: Revoke a token. Its next request gets a 401 that says so, and its signed links end.
       parameters:
-        - {name: search, in: query, schema: {type: string}, description: "Words that a job must all have, in any case."}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 10}}
+      - name: token
+        description: The token's name.
+        in: path
+        required: true
+        schema: {type: string, pattern: '^[a-z0-9_-]{1,64}$'}
       responses:
-        "200":
-          description: The jobs, the best first.
+        '200':
+          description: The token as it was, with the links that have ended.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevokedToken'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/triggers:
+    get:
+      operationId: triggers
+      x-needs: view
+      tags: [jobs]
+      summary: The triggers of all jobs whose runs have not started, the earliest first.
+      responses:
+        '200':
+          description: OK.
           headers:
-            X-Total-Count: {description: How many jobs have the words., schema: {type: integer}}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Job"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Trigger'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/unpause:
+    post:
+      operationId: unpause
+      x-needs: admin
+      tags: [cluster]
+      summary: End the pause. Fires that were due during the pause are recorded as skipped.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Pause'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
+  /v1/untagged:
+    get:
+      operationId: untagged
+      x-needs: view-all
+      tags: [cluster]
+      summary: The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by name.
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Untagged'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+    post:
+      operationId: chooseForUntagged
+      x-needs: admin
+      tags: [cluster]
+      summary: Choose where these jobs run. That ends the alarm `untagged`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [run_on]
+              properties:
+                run_on:
+                  type: string
+                  enum: [one, all]
+                  description: '`one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node.'
+                jobs:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                  description: With `one`, change only these jobs. They may be any without tags.
+              additionalProperties: false
+      responses:
+        '200':
+          description: What was done. Repeat the request while `more` is true.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/UntaggedChoice'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/views:
     get:
-      tags: [cluster]
       operationId: views
       x-needs: view
+      tags: [cluster]
       summary: The views of the dashboard that are saved for everybody, by name. Those of a job that your roles don't show are left out.
       responses:
-        "200":
-          description: The views.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/SavedView"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/SavedView'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
   /v1/views/{view}:
-    parameters:
+    delete:
+      operationId: deleteView
+      x-needs: edit-all
+      tags: [cluster]
+      summary: Delete a saved view. Returns the view as it was.
+      parameters:
       - name: view
+        description: Any visible characters except the slash, and spaces between them.
         in: path
         required: true
-        description: Any visible characters except the slash, and spaces between them.
         schema: {type: string, minLength: 1, maxLength: 64}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SavedView'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
     put:
-      tags: [cluster]
       operationId: putView
       x-needs: edit-all
+      tags: [cluster]
       summary: Save a view of the dashboard for everybody, or change its address. There can be 50.
+      parameters:
+      - name: view
+        description: Any visible characters except the slash, and spaces between them.
+        in: path
+        required: true
+        schema: {type: string, minLength: 1, maxLength: 64}
       requestBody:
         required: true
         content:
@@ -3096,839 +5681,31 @@ paths:
               type: object
               required: [address]
               properties:
-                address: {type: string, pattern: "^#/[!-~]*$", maxLength: 2000, description: "What follows `/ui/`, such as `#/jobs?status=outage`."}
+                address: {type: string, pattern: '^#/[!-~]*$', maxLength: 2000, description: 'What follows `/ui/`, such as `#/jobs?status=outage`.'}
       responses:
-        "200":
+        '200':
           description: The view, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
-        "201":
-          description: The new view.
-          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [cluster]
-      operationId: deleteView
-      x-needs: edit-all
-      summary: Delete a saved view.
-      responses:
-        "200":
-          description: The view as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-
-  /v1/secrets:
-    get:
-      tags: [jobs]
-      operationId: secrets
-      x-needs: edit
-      summary: The secrets that your roles cover, by name, without their values.
-      responses:
-        "200":
-          description: The secrets.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Secret"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/secrets/{secret}:
-    parameters:
-      - name: secret
-        in: path
-        required: true
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    put:
-      tags: [jobs]
-      operationId: putSecret
-      x-needs: edit
-      summary: Create or change a secret.
-      description: |
-        Jobs name it as `{secret: NAME}` in their environment. The value is encrypted in the store and can't be read back. It is used from
-        the next run on. Omitted fields stay as they are.
-      parameters:
-        - {$ref: "#/components/parameters/IfNoneMatch"}
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                value: {type: string, minLength: 1, maxLength: 20000, nullable: true, description: A new secret needs it.}
-                description: {type: string, maxLength: 1000, nullable: true}
-      responses:
-        "200":
-          description: The secret, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Secret"}}}
-        "201":
-          description: The new secret.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Secret"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "412": {$ref: "#/components/responses/PreconditionFailed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [jobs]
-      operationId: deleteSecret
-      x-needs: edit
-      summary: Delete a secret that no job uses.
-      responses:
-        "200":
-          description: The secret as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Secret"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/channels:
-    get:
-      tags: [notifications]
-      operationId: channels
-      x-needs: sign-in
-      summary: The channels, by name, without their secrets.
-      responses:
-        "200":
-          description: The channels.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Channel"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/notifiers:
-    get:
-      tags: [notifications]
-      operationId: notifiers
-      x-needs: sign-in
-      summary: The notifiers of packages that channels can use.
-      responses:
-        "200":
-          description: The notifiers that this server has, by name.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Notifier"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/channels/{channel}:
-    parameters:
-      - name: channel
-        in: path
-        required: true
-        schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-    get:
-      tags: [notifications]
-      operationId: channel
-      x-needs: sign-in
-      summary: A channel, without its secrets.
-      responses:
-        "200":
-          description: The channel.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    put:
-      tags: [notifications]
-      operationId: putChannel
-      x-needs: edit-all
-      summary: Create or replace a channel.
-      description: |
-        Exactly one field must say where messages go: the one that becomes the channel's `type`.
-        `mail` can be an address or a list of them, and `webhook` a URL.
-
-        Secrets are encrypted in the store and can't be read back. Omitted secrets stay as they are; empty ones are removed. When the
-        password or the headers would be sent to another server than before, they must be given again.
-      parameters:
-        - name: dry_run
-          in: query
-          description: Only check the channel, and say what would change.
-          schema: {type: boolean, default: false}
-      requestBody:
-        content: {application/json: {schema: {$ref: "#/components/schemas/ChannelFields"}}}
-      responses:
-        "200":
-          description: The channel, as changed.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ChangedChannel"}}}
-        "201":
-          description: The new channel.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ChangedChannel"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [notifications]
-      operationId: deleteChannel
-      x-needs: edit-all
-      summary: Delete a channel that no job and no other channel names.
-      responses:
-        "200":
-          description: The channel as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/channels/{channel}/test:
-    post:
-      tags: [notifications]
-      operationId: testChannel
-      x-needs: edit-all
-      summary: Send a test message at once, even in quiet times.
-      parameters:
-        - name: channel
-          in: path
-          required: true
-          schema: {type: string, pattern: "^[a-z0-9_-]{1,64}$"}
-      responses:
-        "200":
-          description: The message was sent. The answer is the channel.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Channel"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "502":
-          description: The message could not be sent. `detail` says why.
-          content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
-
-  /v1/notifications:
-    get:
-      tags: [notifications]
-      operationId: notifications
-      x-needs: view
-      summary: The latest notifications, newest first.
-      description: They are kept for 30 days, but at most 500.
-      parameters:
-        - {name: job, in: query, description: Only about this job., schema: {type: string}}
-        - {name: channel, in: query, description: Only to this channel., schema: {type: string}}
-        - {name: since, in: query, description: Only those made at this time or later., schema: {type: string, format: date-time}}
-        - {name: until, in: query, description: Only those made at this time or earlier., schema: {type: string, format: date-time}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 500, default: 100}}
-      responses:
-        "200":
-          description: The notifications.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Notification"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/silences:
-    get:
-      tags: [notifications]
-      operationId: silences
-      x-needs: view
-      summary: The silences, maintenance windows and taken failures that are not over, the oldest first.
-      parameters:
-        - {name: job, in: query, description: "Only those that name this job, also by a pattern.", schema: {type: string}}
-      responses:
-        "200":
-          description: The silences that concern jobs that the caller may see.
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Silence"}}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [notifications]
-      operationId: createSilence
-      x-needs: run
-      summary: Hold back the messages for which every given condition holds. Runs and checks go on.
-      description: >-
-        The caller must be allowed to run every job that the silence can cover: all jobs, if it names none.
-        When it ends, people are told what is still broken. A cluster has at most 1,000 silences.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              properties:
-                jobs:
-                  <<: &silenced {type: array, nullable: true, maxItems: 100, items: {type: string, minLength: 1, maxLength: 1000}}
-                  description: "Names of jobs. `*` stands for any text."
-                nodes: {<<: *silenced, description: "Names of nodes: their alarms, and runs that failed only there."}
-                channels: {<<: *silenced, description: "Names of channels, or `owner`."}
-                for: {type: string, nullable: true, description: "How long it lasts, such as 2h."}
-                until: {type: string, format: date-time, nullable: true, description: "When it ends, instead of `for`."}
-                name: &ownName
-                  type: string
-                  maxLength: 60
-                  nullable: true
-                  description: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
-                until_success:
-                  type: boolean
-                  nullable: true
-                  description: >-
-                    Whether it ends when its job works again. By default it does if it names exactly one job, has no windows,
-                    and that job is broken now or no end is given.
-                windows:
-                  type: array
-                  nullable: true
-                  maxItems: 20
-                  items: {$ref: "#/components/schemas/Blackout"}
-                  description: The times when it applies, for a maintenance window. Their default time zone is the cluster's.
-                reason: {type: string, maxLength: 1000, nullable: true}
-              example: {jobs: ["db-*"], for: 2h, reason: The database moves}
-      responses:
-        "201":
-          description: The silence.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Silence"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/silences/{silence}:
-    parameters:
-      - {name: silence, in: path, required: true, schema: {type: string, minLength: 1}, description: The silence's id.}
-    delete:
-      tags: [notifications]
-      operationId: deleteSilence
-      x-needs: run
-      summary: End a silence. People are told what is still broken.
-      responses:
-        "200":
-          description: The silence as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Silence"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/jobs/{job}/acknowledgement:
-    parameters: [{$ref: "#/components/parameters/Job"}]
-    post:
-      tags: [notifications]
-      operationId: acknowledge
-      x-needs: run
-      summary: Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
-      requestBody:
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              properties:
-                for: {type: string, nullable: true, default: 4h, description: "When it returns to all if it is still broken."}
-                reason: {type: string, maxLength: 1000, nullable: true, description: "A note. By default, that of whoever has it now stays."}
-                name: *ownName
-                to: {type: string, maxLength: 60, nullable: true, description: "The name of the colleague who gets it. By default, the caller does."}
-      responses:
-        "201":
-          description: The silence that says who has taken it.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Silence"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "410": {$ref: "#/components/responses/NoLongerThere"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "422": {$ref: "#/components/responses/KeyReused"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-    delete:
-      tags: [notifications]
-      operationId: unacknowledge
-      x-needs: run
-      summary: Give a job's failure back to everybody.
-      responses:
-        "200":
-          description: The silence as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Silence"}}}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /take/{job}/{token}:
-    parameters:
-      - {$ref: "#/components/parameters/Job"}
-      - {name: token, in: path, required: true, schema: {type: string, minLength: 1}}
-    get:
-      tags: [notifications]
-      operationId: askTakeLink
-      x-needs: nothing
-      summary: The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no token.
-      security: [{}]
-      responses:
-        "200":
-          description: The page.
-          content: {text/html: {schema: {type: string}}}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": &wrongTakeLink
-          description: The link is incomplete or wrong.
-          content: &pageOrProblem
-            text/html: {schema: {type: string}}
-            application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "410": &oldTakeLink
-          description: The failure is over, or the link has expired.
-          content: {text/html: {schema: {type: string}}}
-        "421": {$ref: "#/components/responses/Misdirected"}
-    post:
-      tags: [notifications]
-      operationId: useTakeLink
-      x-needs: nothing
-      summary: Take the failure for 4 hours. Needs no token.
-      security: [{}]
-      requestBody:
-        content:
-          application/x-www-form-urlencoded:
-            schema:
-              type: object
-              properties:
-                name: {type: string, description: "Who takes it. The first 60 characters count."}
-      responses:
-        "200":
-          description: A page that confirms it.
-          content: {text/html: {schema: {type: string}}}
-        "400": {description: There are too many silences., content: *pageOrProblem}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": *wrongTakeLink
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {description: "The failure has just ended, or this cluster stands by.", content: *pageOrProblem}
-        "410": *oldTakeLink
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {description: The store is unavailable., content: *pageOrProblem}
-        "507": {description: The store is full., content: *pageOrProblem}
-
-  /v1/activity:
-    get:
-      tags: [cluster]
-      operationId: activity
-      x-needs: view
-      summary: Who did or tried what, when and from where, newest first.
-      description: >-
-        `retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included.
-        Callers whose roles cover only some jobs get the acts on these.
-      parameters:
-        - {name: since, in: query, schema: {type: string, format: date-time}}
-        - {name: until, in: query, schema: {type: string, format: date-time}}
-        - {name: by, in: query, description: Only by this person or node., schema: {type: string}}
-        - {name: action, in: query, schema: {$ref: "#/components/schemas/Action"}}
-        - {name: kind, in: query, schema: {$ref: "#/components/schemas/ObjectKind"}}
-        - {name: name, in: query, description: "Only about objects with this name. Runs, links, pings and backfills have that of their job.", schema: {type: string}}
-        - {name: from, in: query, description: Only from this address., schema: {type: string}}
-        - {name: allowed, in: query, description: "Only refusals (`false`), or everything else.", schema: {type: boolean}}
-        - {name: job_values, in: query, description: "Acts on jobs get their `changes`, too, as long as the job exists. This takes longer.", schema: {type: boolean}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
-        - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string, pattern: "^[0-9]{20}-[0-9a-f]{6}$"}}
-      responses:
-        "200":
-          description: The acts.
-          headers:
-            X-Next-Cursor:
-              description: The `cursor` for the next page. The last page has none.
-              schema: {type: string}
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Act"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/recipients:
-    get:
-      tags: [notifications]
-      operationId: recipientsOfJobs
-      x-needs: view
-      summary: Who is told about each of several jobs.
-      parameters:
-        - name: job
-          in: query
-          explode: true
-          schema: {type: array, maxItems: 200, items: {type: string}}
-      responses:
-        "200":
-          description: By job.
-          content: {application/json: {schema: {type: object, additionalProperties: {$ref: "#/components/schemas/Recipients"}}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/notifications/preview:
-    post:
-      tags: [notifications]
-      operationId: previewRecipients
-      x-needs: view
-      summary: Who would be told about a job, without creating it.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              description: The fields of a job that decide who is told. Others are ignored.
-              properties:
-                name: {type: string, nullable: true}
-                notify: {$ref: "#/components/schemas/NotifyFields"}
-                tags: {type: object, nullable: true, additionalProperties: {type: string}}
-                metadata: {type: object, nullable: true, additionalProperties: {type: string}}
-                concurrency_groups: {type: array, nullable: true, items: {type: string}}
-                owner: {type: string, nullable: true}
-                owner_email: {type: string, nullable: true}
-      responses:
-        "200":
-          description: The channels that the server would choose now.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Recipients"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/schedule/heatmap:
-    get:
-      tags: [schedules]
-      operationId: heatmap
-      x-needs: view
-      summary: The number of fires in each minute, in total, by node tag and by job.
-      parameters:
-        - name: minutes
-          in: query
-          schema: {type: integer, minimum: 1, maximum: 1440, default: 60}
-        - {name: start, in: query, description: "The first minute. Default: the current one.", schema: {type: string, format: date-time}}
-        - {name: jobs, in: query, description: Whether to name the jobs., schema: {type: boolean, default: false}}
-      responses:
-        "200":
-          description: The number of fires per minute, without excluded ones.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Heatmap"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/schedule/preview:
-    post:
-      tags: [schedules]
-      operationId: previewSchedule
-      x-needs: sign-in
-      summary: The next fires of any schedule, without creating a job.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              description: The fields of a job that say when it fires.
-              properties:
-                schedule: {type: string, nullable: true}
-                schedules: {type: array, nullable: true, maxItems: 20, items: {$ref: "#/components/schemas/ScheduleEntry"}}
-                spread: {type: string, nullable: true}
-                calendars: {type: array, nullable: true, items: {type: string}}
-                blackouts: {type: array, nullable: true, items: {$ref: "#/components/schemas/Blackout"}}
-                timezone: {type: string, nullable: true}
-                name: {type: string, nullable: true, description: "The job's name, from which `H`, `R` and `~` are drawn."}
-                hash: {type: string, nullable: true, enum: [independent, dsari, null], default: independent}
-                hash_id: {type: string, nullable: true}
-                starts_at: {type: string, format: date-time, nullable: true}
-                expires_at: {type: string, format: date-time, nullable: true}
-                count: {type: integer, nullable: true, minimum: 1, maximum: 1000, default: 5}
-      responses:
-        "200":
-          description: The fires.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Fires"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/crontab/preview:
-    post:
-      tags: [jobs]
-      operationId: previewCrontab
-      x-needs: edit
-      summary: The jobs that the lines of a crontab would become, without creating them.
-      description: "Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own files or users."
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [text]
-              additionalProperties: false
-              properties:
-                text: {type: string, maxLength: 100000, description: "Up to 1,000 lines of up to 4,000 characters.", example: "30 2 * * * /opt/backup.sh"}
-                system:
-                  type: boolean
-                  nullable: true
-                  description: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the answer is 400.
-                cron:
-                  type: string
-                  nullable: true
-                  enum: [vixie, busybox, null]
-                  description: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't, it is `vixie`, and the answer may have a `cron_question`.
-                user: {type: string, nullable: true, description: "Who runs the commands if the lines name no users. By default, the agent's user."}
-                timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the cluster's."}
-                tags: {type: object, nullable: true, additionalProperties: {type: string}, description: "Without tags, the jobs run on every node."}
-                owner: {type: string, nullable: true}
-                prefix: {type: string, nullable: true, description: Goes before the names that the server suggests.}
-                names: {type: object, nullable: true, additionalProperties: {type: string}, description: "Names to use instead, by the number of the line."}
-      responses:
-        "200":
-          description: The lines and their jobs.
-          content: {application/json: {schema: {$ref: "#/components/schemas/CrontabPreview"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/restore:
-    post:
-      tags: [jobs]
-      operationId: restore
-      x-needs: admin
-      summary: Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
-      description: If no job can be stored, the answer is an error.
-      parameters:
-        - name: atomic
-          in: query
-          description: If one job can't be stored, store none, and answer with an error.
-          allowEmptyValue: true
-          schema: {type: string}
-        - name: warnings
-          in: query
-          description: 'Answer `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail for its owner.'
-          allowEmptyValue: true
-          schema: {type: string}
-      requestBody:
-        description: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form (`multipart/form-data`).
-        required: true
-        content:
-          application/json:
-            schema: {type: array, items: {$ref: "#/components/schemas/JobDefinition"}}
-      responses:
-        "200":
-          description: 'A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`.'
-          content: {application/json: {schema: {type: string}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        "507": {$ref: "#/components/responses/Full"}
-
-  /v1/apply:
-    post:
-      tags: [jobs]
-      operationId: apply
-      x-needs: view
-      summary: Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
-      description: |
-        Jobs that don't differ are not written. Unlike other routes, this one rejects unknown fields at every level. The fields that
-        `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows reading.
-      parameters:
-        - name: preview
-          in: query
-          schema: {type: boolean}
-          description: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [jobs]
-              additionalProperties: false
-              properties:
-                jobs: {type: array, items: {$ref: "#/components/schemas/JobDefinition"}}
-                dry_run: {type: boolean, nullable: true, default: false, description: Only return what would change.}
-                calendars:
-                  type: object
-                  nullable: true
-                  maxProperties: 100
-                  description: With `dry_run`, calendars that you will create before the jobs, by name. As in `PUT /v1/calendars/{calendar}`.
-                  additionalProperties: {type: object}
-                channels:
-                  type: array
-                  nullable: true
-                  description: With `dry_run`, names of channels that you will create before the jobs.
-                  items: {type: string}
-                secrets:
-                  type: array
-                  nullable: true
-                  description: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
-                  items: {type: string}
-      responses:
-        "200":
-          description: What happened to each job. The server sends it while it writes the jobs.
           content:
             application/json:
-              schema: {type: array, items: {$ref: "#/components/schemas/Applied"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/timeline:
-    get:
-      tags: [schedules]
-      operationId: timeline
-      x-needs: view
-      summary: Past runs and fires to come as bars, in rows by job, node or concurrency group.
-      description: >-
-        Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
-        Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one row.
-      parameters:
-        - {name: by, in: query, schema: {type: string, enum: [job, node, group], default: job}}
-        - $ref: "#/components/parameters/TimelineFrom"
-        - $ref: "#/components/parameters/TimelineTo"
-        - $ref: "#/components/parameters/TimelineCells"
-        - $ref: "#/components/parameters/search"
-        - $ref: "#/components/parameters/TimelineJob"
-        - $ref: "#/components/parameters/TimelineNode"
-        - $ref: "#/components/parameters/group"
-        - {name: offset, in: query, description: How many rows to skip., schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 50}}
-      responses:
-        "200":
-          description: The rows.
-          content: {application/json: {schema: {$ref: "#/components/schemas/TimelinePage"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/timeline/overlaps:
-    get:
-      tags: [schedules]
-      operationId: comingOverlaps
-      x-needs: view
-      summary: Where jobs will overlap if they take their usual time.
-      description: The filters select jobs of which one must take part. Only jobs that the caller may see are considered.
-      parameters:
-        - $ref: "#/components/parameters/TimelineFrom"
-        - $ref: "#/components/parameters/TimelineTo"
-        - $ref: "#/components/parameters/search"
-        - $ref: "#/components/parameters/TimelineJob"
-        - $ref: "#/components/parameters/TimelineNode"
-        - $ref: "#/components/parameters/group"
-      responses:
-        "200":
-          description: The overlaps.
-          content: {application/json: {schema: {$ref: "#/components/schemas/ComingOverlaps"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/timeline/preview:
-    post:
-      tags: [schedules]
-      operationId: previewTimeline
-      x-needs: view
-      summary: Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
-      parameters:
-        - $ref: "#/components/parameters/TimelineFrom"
-        - $ref: "#/components/parameters/TimelineTo"
-        - $ref: "#/components/parameters/TimelineCells"
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              description: Either `fire` and `to`, or `schedule`.
-              required: [job]
-              additionalProperties: false
-              properties:
-                job: {type: string}
-                fire: {type: string, format: date-time, nullable: true, description: One of the job's fires.}
-                to: {type: string, format: date-time, nullable: true, description: Its new time. The other fires of its schedule move as far.}
-                schedule: {type: string, nullable: true, description: Replaces the job's `schedule`.}
-      responses:
-        "200":
-          description: The job with the new schedule.
-          content: {application/json: {schema: {$ref: "#/components/schemas/TimelinePreview"}}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-
+              schema: {$ref: '#/components/schemas/SavedView'}
+        '201':
+          description: The new view.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SavedView'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/whatif:
     post:
-      tags: [jobs]
       operationId: whatIf
       x-needs: view
+      tags: [jobs]
       summary: Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
       description: All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
       requestBody:
@@ -3937,50 +5714,103 @@ paths:
           application/json:
             schema:
               type: object
-              additionalProperties: false
               properties:
-                jobs: {type: array, nullable: true, description: New jobs and new versions., items: {$ref: "#/components/schemas/JobDefinition"}}
+                jobs:
+                  type: array
+                  items: {$ref: '#/components/schemas/JobDefinition'}
+                  nullable: true
+                  description: New jobs and new versions.
                 calendars:
                   type: object
-                  nullable: true
                   maxProperties: 100
-                  description: New calendars and new versions, by name. As in `PUT /v1/calendars/{calendar}`.
                   additionalProperties: {type: object}
-                deleted_jobs: {type: array, nullable: true, items: {type: string}}
-                deleted_calendars: {type: array, nullable: true, items: {type: string}}
-                timezone: {type: string, nullable: true, description: "The zone of the jobs that have none, in place of the servers'."}
+                  nullable: true
+                  description: New calendars and new versions, by name. As in `PUT /v1/calendars/{calendar}`.
+                deleted_jobs:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                deleted_calendars:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                timezone: {type: string, maxLength: 1000, nullable: true, description: 'The zone of the jobs that have none, in place
+                    of the servers''.'}
                 away:
                   type: array
-                  nullable: true
-                  maxItems: 20
-                  description: Nodes that are out of service. By default from the start of the period, and for good.
                   items:
                     type: object
                     required: [nodes]
-                    additionalProperties: false
                     properties:
-                      nodes: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+                      nodes:
+                        type: array
+                        items: {type: string, maxLength: 1000}
+                        maxItems: 1000
+                        minItems: 1
                       from: {type: string, format: date-time, nullable: true}
                       to: {type: string, format: date-time, nullable: true}
-                from: {type: string, format: date-time, nullable: true, description: The default and the earliest is now.}
-                to:
-                  type: string
-                  format: date-time
+                    additionalProperties: false
+                  maxItems: 20
                   nullable: true
-                  description: At most 366 days after `from`. By default 31 days after it, or at the end of `away` if that is later.
-                busiest: {type: integer, nullable: true, minimum: 0, maximum: 100, default: 3, description: How many of the busiest minutes to return.}
+                  description: Nodes that are out of service. By default from the start of the period, and for good.
+                from: {type: string, format: date-time, nullable: true, description: The default and the earliest is now.}
+                to: {type: string, format: date-time, nullable: true, description: 'At most 366 days after `from`. By default 31 days
+                    after it, or at the end of `away` if that is later.'}
+                busiest: {type: integer, maximum: 100, minimum: 0, nullable: true, default: 3, description: How many of the busiest minutes
+                    to return.}
+              additionalProperties: false
       responses:
-        "200":
-          description: The runs that change.
+        '200':
+          description: OK.
           content:
             application/json:
-              schema: {$ref: "#/components/schemas/WhatIf"}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "413": {$ref: "#/components/responses/TooLarge"}
-        "421": {$ref: "#/components/responses/Misdirected"}
+              schema: {$ref: '#/components/schemas/WhatIf'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/whoami:
+    get:
+      operationId: whoami
+      x-needs: sign-in
+      tags: [cluster]
+      summary: Who sent the request, and what their roles allow.
+      parameters:
+      - name: job
+        description: The name of a job, which may be a deleted or a new one.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Caller'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/zones:
+    get:
+      operationId: listZones
+      x-needs: view
+      tags: [jobs]
+      summary: The time zones of all jobs that have one of their own.
+      responses:
+        '200':
+          description: IANA names, by job.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: {type: string}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  # to here.
 
 components:
   securitySchemes:
@@ -3989,254 +5819,7 @@ components:
       scheme: bearer
       description: A token of `--http-token-file`. Its scope is `read` or `write`.
 
-  parameters:
-    q: {name: q, in: query, description: "Part of the name or of the display name.", schema: {type: string}}
-    search:
-      name: search
-      in: query
-      description: Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not matter.
-      schema: {type: string}
-    status:
-      name: status
-      in: query
-      schema: {type: string, enum: ["", untriggered, success, failed, partially_failed]}
-    disabled: {name: disabled, in: query, schema: {$ref: "#/components/schemas/Switch"}}
-    shadow: {name: shadow, in: query, schema: {$ref: "#/components/schemas/Switch"}}
-    counterpart:
-      name: counterpart
-      in: query
-      description: Jobs that have a counterpart in their old scheduler; or all others.
-      schema: {$ref: "#/components/schemas/Switch"}
-    outage:
-      name: outage
-      in: query
-      description: Jobs that have failed, or did not run, and have not worked since; or all others.
-      schema: {$ref: "#/components/schemas/Switch"}
-    flapping: {name: flapping, in: query, description: "Jobs that keep failing and recovering, or all others.", schema: {$ref: "#/components/schemas/Switch"}}
-    running: {name: running, in: query, description: "Jobs with a run in progress, or all others.", schema: {$ref: "#/components/schemas/Switch"}}
-    waiting: {name: waiting, in: query, description: "Jobs with a run that waits for its turn or for a node, or all others.", schema: {$ref: "#/components/schemas/Switch"}}
-    owner: {name: owner, in: query, schema: {type: string}}
-    group: {name: group, in: query, description: A concurrency group of the job., schema: {type: string}}
-    TimelineFrom: {name: from, in: query, description: "Default: six hours ago.", schema: {type: string, format: date-time}}
-    TimelineTo: {name: to, in: query, description: "From a minute to 32 days after `from`. Default: one day.", schema: {type: string, format: date-time}}
-    TimelineCells:
-      name: cells
-      in: query
-      description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
-      schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
-    TimelineJob: {name: job, in: query, description: Only these jobs., schema: {type: array, items: {type: string}}}
-    TimelineNode: {name: node, in: query, description: "Only this node, or the jobs that may run on it.", schema: {type: string}}
-    calendar: {name: calendar, in: query, description: A calendar that the job names., schema: {type: string}}
-    tags:
-      name: tags
-      in: query
-      style: deepObject
-      explode: true
-      schema: {type: object, additionalProperties: {type: string}}
-    metadata:
-      name: metadata
-      in: query
-      style: deepObject
-      explode: true
-      schema: {type: object, additionalProperties: {type: string}}
-    Job:
-      name: job
-      in: path
-      required: true
-      description: The job's name, or the one that it had in dsari or another system (`hash_id`).
-      schema: {type: string, minLength: 1}
-    Node:
-      name: node
-      in: path
-      required: true
-      description: The node's name.
-      schema: {type: string, minLength: 1}
-    Run:
-      name: run
-      in: path
-      required: true
-      description: The run's `run_id`.
-      schema: {$ref: "#/components/schemas/RunId"}
-    RunId:
-      name: run_id
-      in: query
-      description: Only the executions of this run.
-      schema: {$ref: "#/components/schemas/RunId"}
-    Execution:
-      name: execution
-      in: path
-      required: true
-      description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
-      schema: {type: string, minLength: 1}
-    IdempotencyKey:
-      name: Idempotency-Key
-      in: header
-      description: |
-        A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within 24 hours, to any server,
-        it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status, and the same run, backfill, link or
-        silence. It shows them and the job as they are now, without warnings. A request that is refused or changes nothing does not use up its key.
-        Each caller and each signed link has its own keys, and keeps the newest 50,000. Routes that don't list this header ignore it.
-      schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[ -~]+$"}
-    IfMatch:
-      name: If-Match
-      in: header
-      description: The ETag that the job had when you read it. If the job has changed since, the response is 412.
-      schema: {type: string}
-    IfNoneMatch:
-      name: If-None-Match
-      in: header
-      description: '`*`: only create it, and respond with 412 if it already exists.'
-      schema: {type: string}
-    RunOnCreate:
-      name: runoncreate
-      in: query
-      description: Run the job as soon as it is stored.
-      allowEmptyValue: true
-      schema: {type: string}
-    Take:
-      name: take
-      in: query
-      description: Take the object over if a directory on the servers defines it.
-      allowEmptyValue: true
-      schema: {type: string}
-    ExitCode:
-      name: exit_code
-      in: query
-      description: One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
-        fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`.
-      style: form
-      explode: false
-      schema: {type: array, items: {type: integer, minimum: -99999999, maximum: 999999999}}
-    TriggerType:
-      name: trigger
-      in: query
-      description: One type of trigger or several, separated by commas.
-      style: form
-      explode: false
-      schema: {type: array, items: {type: string}}
-    OutputText:
-      name: output
-      in: query
-      description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may see is searched.
-      schema: {type: string}
-    IgnoreCase:
-      name: ignore_case
-      in: query
-      description: Find `output` in upper and lower case, in any alphabet.
-      allowEmptyValue: true
-      schema: {$ref: "#/components/schemas/Switch"}
-    JobTags:
-      name: tags
-      in: query
-      style: deepObject
-      explode: true
-      description: Only executions of jobs that have these tags, as in `tags[role]=web:1`.
-      schema: {type: object, additionalProperties: {type: string}}
-    Late:
-      name: late
-      in: query
-      description: Only first attempts of scheduled runs that started at least this long after they were due.
-      schema: {type: string, example: 5m}
-    LastLine:
-      name: last_line
-      in: query
-      description: Include the last line of each output as `last_line`.
-      schema: {type: boolean, default: false}
-    OutputSizeLimit:
-      name: output_size_limit
-      in: query
-      description: |
-        Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a
-        `limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it.
-      schema: {type: integer, minimum: 0, maximum: 9007199254740992}
-    OrderAscending:
-      name: _order
-      in: query
-      schema: {type: string, enum: [ASC, DESC], default: ASC}
-    OrderDescending:
-      name: _order
-      in: query
-      schema: {type: string, enum: [ASC, DESC], default: DESC}
-
-  headers:
-    TotalCount:
-      description: The total number, regardless of `_start` and `_end`.
-      required: true
-      schema: {type: string}
-    ETag:
-      description: The revision of the job's definition.
-      required: true
-      schema: {type: string}
-
-  requestBodies:
-    Key:
-      required: true
-      content:
-        application/json:
-          schema:
-            type: object
-            required: [key]
-            properties: {key: {type: string, description: "Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it."}}
-    Job:
-      description: &values >-
-        The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings,
-        strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list.
-      required: true
-      content:
-        application/json: {schema: {$ref: "#/components/schemas/JobDefinition"}}
-    JobChange:
-      description: *values
-      required: true
-      content:
-        application/json: {schema: {$ref: "#/components/schemas/JobFields"}}
-    Run:
-      content:
-        application/json:
-          schema:
-            type: object
-            properties: &triggerFields
-              at:
-                type: string
-                format: date-time
-                nullable: true
-                description: |
-                  When to run; default: now. Pauses, exclusions, `disabled` and `catchup` affect a run at a later time like
-                  a fire of the schedule.
-              type: {type: string, maxLength: 100, nullable: true, description: "Free text, such as `deploy`."}
-              description: {type: string, maxLength: 1000, nullable: true}
-              parameters:
-                type: object
-                nullable: true
-                maxProperties: 100
-                description: Values of the job's parameters, as strings or as JSON values of their types.
-                additionalProperties: {}
-              env:
-                type: object
-                nullable: true
-                description: Added to the run's environment; at most 64,000 bytes.
-                additionalProperties: {type: string}
-
   responses:
-    JobWritten:
-      description: The stored job, with warnings if there are any; with `runoncreate` also the group of its run.
-      headers:
-        ETag: {$ref: "#/components/headers/ETag"}
-        Location: {required: true, schema: {type: string}}
-      content:
-        application/json:
-          schema:
-            allOf:
-              - {$ref: "#/components/schemas/Job"}
-              - type: object
-                properties:
-                  run: {$ref: "#/components/schemas/Run"}
-                  warnings: {$ref: "#/components/schemas/Warnings"}
-    NoKeyring:
-      description: Gossip is not encrypted in this cluster.
-      content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
-    Gone:
-      description: The link has expired or has been used.
-      content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
     BadRequest:
       description: The body is not JSON, or a value is not allowed.
       content: &problem {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
@@ -4392,7 +5975,7 @@ components:
           description: Environment variables for the runs of this schedule.
     JobFields:
       type: object
-      properties: &id001
+      properties:
         name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'Lower-case letters (of any script), digits
             0-9, `_` and `-`.'}
         displayname: {type: string, maxLength: 1000, nullable: true}
@@ -4590,7 +6173,201 @@ components:
     JobDefinition:
       type: object
       required: [name, executor]
-      properties: *id001
+      properties:
+        name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'Lower-case letters (of any script), digits
+            0-9, `_` and `-`.'}
+        displayname: {type: string, maxLength: 1000, nullable: true}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the cluster''s zone.'}
+        schedule: {type: string, nullable: true, description: 'Five or six cron fields, `@every 10s`, `RRULE:...`, ...'}
+        schedules:
+          type: array
+          items: {$ref: '#/components/schemas/ScheduleEntry'}
+          maxItems: 20
+          nullable: true
+          description: More schedules. The job fires when any of them does.
+        spread: {type: string, nullable: true, default: 0s, description: 'Delays every fire by the same time, between zero and this duration,
+            that is derived from the job''s name. In whole seconds.'}
+        calendars:
+          type: array
+          items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+          maxItems: 20
+          nullable: true
+          description: Names of calendars that exclude fires, in addition to those that apply to all jobs.
+        blackouts:
+          type: array
+          items: {$ref: '#/components/schemas/Blackout'}
+          maxItems: 20
+          nullable: true
+          description: Times when the job does not run.
+        hash:
+          type: string
+          enum: [independent, dsari, null]
+          nullable: true
+          default: independent
+          description: How `H` in a schedule is derived from the job's name. `dsari` also reads the whole schedule as dsari does.
+        hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name where values are derived from it. For example,
+            the name that the job had in another system.'}
+        owner: {type: string, maxLength: 1000, nullable: true}
+        owner_email: {type: string, maxLength: 1000, nullable: true}
+        disabled: {type: boolean, nullable: true}
+        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and tells nobody.'}
+        tags:
+          type: object
+          additionalProperties: {type: string, maxLength: 1000}
+          maxProperties: 100
+          nullable: true
+          description: The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes.
+        metadata:
+          type: object
+          additionalProperties: {type: string, maxLength: 100000}
+          maxProperties: 100
+          nullable: true
+        retries: {type: integer, maximum: 100, minimum: 0, nullable: true}
+        retry:
+          type: object
+          properties:
+            initial: {type: string, nullable: true, default: 1s}
+            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0}
+            maximum: {type: string, nullable: true, default: 5m}
+            'on':
+              type: string
+              enum: [same, any, null]
+              nullable: true
+              default: same
+          nullable: true
+        parent_job: {type: string, maxLength: 1000, nullable: true, description: Runs the job after each success of this one. This is Dkron's
+            way to name a single parent; `depends_on` can name several.}
+        depends_on:
+          type: object
+          required: [parents]
+          properties:
+            parents:
+              type: array
+              items:
+                oneOf:
+                - {type: string, maxLength: 1000, minLength: 1}
+                - type: object
+                  required: [job]
+                  properties:
+                    job: {type: string, maxLength: 1000, minLength: 1}
+                    'on':
+                      type: string
+                      enum: [success, failure, completion, null]
+                      nullable: true
+                      default: success
+              maxItems: 20
+              minItems: 1
+            require:
+              type: string
+              enum: [all, any, null]
+              nullable: true
+              default: all
+              description: '`all`: one run of each parent together start one run. `any`: each run of a parent starts one.'
+            window: {type: string, nullable: true, default: 1d, description: 'With `all`: how far apart the parents'' runs may end to count
+                together.'}
+          nullable: true
+          description: The parents whose runs start the job, instead of `parent_job` or a schedule.
+        processors:
+          type: object
+          additionalProperties:
+            type: object
+            additionalProperties: {type: string, maxLength: 100000}
+            maxProperties: 100
+          maxProperties: 100
+          nullable: true
+          description: 'What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
+            `email` and `slack`.'
+        concurrency:
+          type: string
+          enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
+          nullable: true
+          default: allow
+          description: What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent.
+        executor: {type: string, maxLength: 1000, nullable: true, description: 'What kind of work the job is: `shell`, `http` or another
+            of `GET /v1/executors`. `external`: the job runs elsewhere, and its hosts report the runs.'}
+        executor_config:
+          type: object
+          additionalProperties: {type: string, maxLength: 100000}
+          maxProperties: 100
+          nullable: true
+          description: The executor's options, as text. Each executor has a schema of them, such as `ShellOptions`.
+        ephemeral: {type: boolean, nullable: true, description: Deletes the job after its first success.}
+        starts_at: {type: string, format: date-time, nullable: true}
+        expires_at: {type: string, format: date-time, nullable: true}
+        catchup:
+          type: object
+          properties:
+            window: {type: string, nullable: true, default: 1m}
+            policy:
+              type: string
+              enum: [all, latest, none, null]
+              nullable: true
+              default: all
+          nullable: true
+        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: 'How many of the job''s runs
+            may wait at a time, whatever they wait for.'}
+        concurrency_groups:
+          type: array
+          items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
+          maxItems: 10
+          nullable: true
+          description: Each run holds a place in one of these groups while it is in flight. It waits until one of them has a free place.
+        priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Among runs that wait for the same concurrency
+            group, those with the highest priority go first.'}
+        wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
+            0s: as long as `catchup` allows, and only if such a node is expected back.'}
+        retention:
+          type: object
+          properties:
+            count:
+              anyOf:
+              - {type: integer, maximum: 1000000000, minimum: 1, nullable: true}
+              - type: string
+                enum: [none]
+              description: How many runs to keep.
+            age: {type: string, nullable: true}
+            size: {type: string, nullable: true, description: 'How much output to keep, such as 500MB.'}
+            failed_count:
+              anyOf:
+              - {type: integer, maximum: 1000000000, minimum: 1, nullable: true}
+              - type: string
+                enum: [none]
+              description: How many failed runs to keep.
+            failed_age: {type: string, nullable: true}
+            output: {type: string, nullable: true, description: 'How much of each output to keep, from its end.'}
+          nullable: true
+          description: How much of the job's history is kept.
+        notify: {$ref: '#/components/schemas/NotifyFields'}
+        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. If the
+            job runs elsewhere: how late it may report.'}
+        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before that counts as a failure. 0s:
+            far longer than earlier runs.'}
+        parameters:
+          type: array
+          items:
+            type: object
+            required: [name]
+            properties:
+              name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$'}
+              type:
+                type: string
+                enum: [string, integer, number, boolean, null]
+                nullable: true
+                default: string
+              default: {description: 'A string, or a JSON value of the parameter''s type.'}
+              choices:
+                type: array
+                items: {}
+                maxItems: 100
+                nullable: true
+                description: 'The allowed values. Empty: any value of the type.'
+              description: {type: string, maxLength: 1000, nullable: true}
+          maxItems: 100
+          nullable: true
+          description: Variables that are set in every run's environment, to the values given by its trigger or to their defaults. If the
+            job also runs without triggers, each needs a default.
+        notes: {type: string, maxLength: 20000, nullable: true, description: 'What people should know about the job, such as what to do
+            when it fails. In Markdown.'}
       example:
         name: job1
         schedule: '@every 10s'
@@ -7939,13 +9716,13 @@ components:
         effects:
           type: object
           properties:
-            added: {type: integer, description: It comes.}
-            removed: {type: integer, description: It goes.}
-            moved: {type: integer, description: It is due at another time.}
-            elsewhere: {type: integer, description: 'A node that it could use is away, and others take its place.'}
-            fewer_nodes: {type: integer, description: It runs on fewer nodes.}
-            waiting: {type: integer, description: It starts when a node is back.}
-            no_node: {type: integer, description: 'It gets no node in time, so it doesn''t run.'}
+            added: {type: integer}
+            removed: {type: integer}
+            moved: {type: integer, description: The run is due at another time.}
+            elsewhere: {type: integer, description: 'A node that the run could use is away, and other nodes take its place.'}
+            fewer_nodes: {type: integer}
+            waiting: {type: integer, description: The run starts when a node is back.}
+            no_node: {type: integer, description: 'The run gets no node in time, so it doesn''t start.'}
           description: The sums of all jobs.
         jobs:
           type: array
@@ -7998,13 +9775,13 @@ components:
         effects:
           type: object
           properties:
-            added: {type: integer, description: It comes.}
-            removed: {type: integer, description: It goes.}
-            moved: {type: integer, description: It is due at another time.}
-            elsewhere: {type: integer, description: 'A node that it could use is away, and others take its place.'}
-            fewer_nodes: {type: integer, description: It runs on fewer nodes.}
-            waiting: {type: integer, description: It starts when a node is back.}
-            no_node: {type: integer, description: 'It gets no node in time, so it doesn''t run.'}
+            added: {type: integer}
+            removed: {type: integer}
+            moved: {type: integer, description: The run is due at another time.}
+            elsewhere: {type: integer, description: 'A node that the run could use is away, and other nodes take its place.'}
+            fewer_nodes: {type: integer}
+            waiting: {type: integer, description: The run starts when a node is back.}
+            no_node: {type: integer, description: 'The run gets no node in time, so it doesn''t start.'}
           description: The number of runs that each effect concerns.
         shift: {$ref: '#/components/schemas/WhatIfShift'}
         examples:

@@ -74,7 +74,7 @@ class AnswerSchemas:
         shapes = declared_shapes()
         for name in names:
             if name in shapes:
-                self._schema(shapes[name])
+                self.describe(shapes[name])
 
     def of_object(self, shape: type) -> Schema:
         """Return the schema of a struct or a typed dictionary."""
@@ -93,7 +93,7 @@ class AnswerSchemas:
         about = {"description": " ".join(shape.__doc__.split())} if shape.__doc__ else {}
         return {"type": "object", **about, **({"required": required} if required else {}), "properties": properties}
 
-    def _schema(self, annotation: Any) -> Schema:
+    def describe(self, annotation: Any) -> Schema:
         """Return the schema of a type, or a reference if that has a name."""
         name, schema = self._named_schema(annotation)
         if name is None:
@@ -106,7 +106,7 @@ class AnswerSchemas:
         are repeated."""
         (annotation,) = (option for option in options if option not in (NoneType, msgspec.UnsetType))
         if NoneType not in options:
-            return self._schema(annotation)
+            return self.describe(annotation)
         _, schema = self._named_schema(annotation)
         if "enum" in schema:
             schema["enum"].append(None)
@@ -118,6 +118,8 @@ class AnswerSchemas:
             inner, *notes = get_args(annotation)
             name, schema = self._named_schema(inner)
             for note in notes:
+                if "$ref" in (note.extra_json_schema or {}):
+                    return None, {**note.extra_json_schema}
                 name = note.title or name
                 more = {
                     "pattern": note.pattern,
@@ -137,7 +139,7 @@ class AnswerSchemas:
         if origin in (Union, UnionType):
             return self._either(arguments)
         if origin in (list, tuple, Sequence):
-            return {"type": "array", "items": self._schema(arguments[0])}
+            return {"type": "array", "items": self.describe(arguments[0])}
         if origin is dict:
             return {"type": "object", **self._entries(*arguments)}
         if origin is Literal:
@@ -151,9 +153,9 @@ class AnswerSchemas:
     def _entries(self, keys: Any, values: Any) -> Schema:
         """Describe what a dictionary has. Its keys are any texts, or some members of an enumeration."""
         if keys is str:
-            return {} if values is Any else {"additionalProperties": self._schema(values)}
+            return {} if values is Any else {"additionalProperties": self.describe(values)}
         texts = descriptions(keys)
-        return {"properties": {key.value: _described(self._schema(values), texts.get(key.name)) for key in keys}}
+        return {"properties": {key.value: _described(self.describe(values), texts.get(key.name)) for key in keys}}
 
 
 def _described(schema: Schema, text: str | None) -> Schema:

@@ -1,5 +1,6 @@
-"""Writes the schemas in openapi.yaml that follow from the code, and the client's types. Those of documents (jobs,
-channels, roles, calendars) and of executors' options are made here, and those of other answers in `answer_schemas.py`.
+"""Writes the parts of openapi.yaml that follow from the code, and the client's types. This module describes documents
+(jobs, channels, roles, calendars), request bodies and executors' options. `answer_schemas.py` describes the other
+responses, and `route_schemas.py` the routes.
 
 python .ci/shapes.py
 """
@@ -7,6 +8,7 @@ python .ci/shapes.py
 from __future__ import annotations
 
 import inspect
+import json
 import re
 import textwrap
 from collections.abc import Set
@@ -14,10 +16,12 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, get_args
 
+import msgspec
 import yaml
 from answer_schemas import AnswerSchemas, descriptions, reference
 from client_types import ClientTypes
 from pydantic import TypeAdapter
+from route_schemas import describe_paths
 
 from dkronpy.api.base.shapes import JOB_FIELDS, JobStateShape
 from dkronpy.api.jobs.calendars import CalendarReviewShape
@@ -186,6 +190,42 @@ def option_schemas() -> dict[str, Any]:
     return schemas
 
 
+def request_schema(record: type) -> dict[str, Any]:
+    """Return the schema of a struct that is the body of a request. The route adds the descriptions."""
+    if record in COMPONENTS:
+        return reference(record.__name__)
+    if not issubclass(record, Document):
+        return _inline_struct(record)
+    schema = _schema(record, answer=False)
+    for field in written_fields(record):
+        part = schema["properties"][field.encode_name]
+        for inner in (part, *part.get("items", part).get("properties", {}).values()):
+            inner.pop("description", None)
+        if field.default is False:
+            part["default"] = False
+        elif not field.default:  # A duration of 0 stands for "not given".
+            part.pop("default", None)
+        if part.get("additionalProperties") is True:
+            part["additionalProperties"] = {}
+        if "exclusiveMaximum" in part:  # OpenAPI 3.0 has no number under this keyword.
+            part["maximum"] = part.pop("exclusiveMaximum") - 1
+    return schema
+
+
+def _inline_struct(record: type) -> dict[str, Any]:
+    """Return the schema of a struct that msgspec decodes, with the structs in its lists in place."""
+    fields = msgspec.structs.fields(record)
+    properties: dict[str, Any] = {}
+    for field in fields:
+        item = next(iter(get_args(field.type)), None)
+        if isinstance(item, msgspec.StructMeta):
+            properties[field.encode_name] = {"type": "array", "items": _inline_struct(item)}
+        else:
+            properties[field.encode_name] = AnswerSchemas().describe(field.type)
+    required = [field.encode_name for field in fields if field.required]
+    return {"type": "object", "required": required, "properties": properties}
+
+
 def _answer(description: str, properties: dict[str, Any]) -> dict[str, Any]:
     return {"type": "object", "description": description, "required": [*properties], "properties": properties}
 
@@ -276,20 +316,25 @@ def _record_in(type: Any) -> type[Document] | None:
 
 
 def generated() -> dict[Path, str]:
-    """Return the new texts of openapi.yaml and of the client's types. Of the answers, the document gets those to which
-    its other parts refer."""
-    before, _, rest = OPENAPI.read_text().partition(BEGIN)
-    _, _, after = rest.partition(END)
+    """Return the new texts of openapi.yaml and of the client's types. The document only gets the schemas of responses
+    to which its other parts refer."""
+    head, middle, tail = re.split(f"(?s) *{BEGIN}.*?{END}", OPENAPI.read_text())
     answers = AnswerSchemas()
-    answers.add(re.findall(r"#/components/schemas/(\w+)", before + after))
+    paths = _dump(describe_paths(answers, request_schema), indent="  ")
+    answers.add(re.findall(r"#/components/schemas/(\w+)", paths + middle + tail))
     schemas = job_schemas(answers) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(answers)
     schemas |= dict(sorted(answers.named.items())) | execution_schemas(answers.named["Execution"])
-    text = yaml.safe_dump(schemas, sort_keys=False, width=130, default_flow_style=None)
-    indent = before.rpartition("\n")[2]
     return {
-        OPENAPI: f"{before}{BEGIN}{textwrap.indent(text, indent)}{indent}{END}{after}",
+        OPENAPI: head + paths + middle + _dump(schemas, indent="    ") + tail,
         CLIENT: ClientTypes(schemas).module(),
     }
+
+
+def _dump(section: dict[str, Any], indent: str) -> str:
+    """Return a generated section as YAML between its two marks."""
+    # The detour through JSON turns enumerations into texts, and keeps YAML from writing anchors for shared objects.
+    text = yaml.safe_dump(json.loads(json.dumps(section)), sort_keys=False, width=130, default_flow_style=None)
+    return textwrap.indent(BEGIN + text + END, indent)
 
 
 if __name__ == "__main__":

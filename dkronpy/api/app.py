@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, Protocol
+from typing import Final
 
 from aiohttp import web
 
@@ -19,6 +19,7 @@ from dkronpy.api.base.context import Context, Hooks, Services
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import JobJson
 from dkronpy.api.base.requests import MAX_BODY
+from dkronpy.api.base.routing import Resource as Resource  # MOVED
 from dkronpy.api.base.streams import Streams
 from dkronpy.api.cluster.expvar import ExpvarRoutes
 from dkronpy.api.cluster.joining import JoiningRoutes
@@ -50,10 +51,6 @@ from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
 UPKEEP: Final = web.AppKey("upkeep", OwnerUpkeep)
 """The work that whoever serves the application runs beside it."""
-
-
-class Resource(Protocol):
-    def routes(self) -> Iterable[web.RouteDef]: ...
 
 
 RouteFactory = Callable[[Context], Iterable[Resource]]

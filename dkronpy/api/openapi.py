@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 import textwrap
 from pathlib import Path
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import yaml
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
+from dkronpy.api.base.describe import MediaTypes
+from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.options.executors import known
 from dkronpy.core.options.options import Description, Option
@@ -42,16 +43,13 @@ def _text(option: Option) -> dict[str, Any]:
     return {"type": "string", "x-type": option.type.value, **{key: value for key, value in more.items() if value}}
 
 
-class DocumentRoutes:
+class DocumentRoutes(Resource, tag="cluster"):
     def __init__(self) -> None:
         self._text = document().read_text("utf-8")
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/openapi.yaml", self.get)]
-
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return the file, and the schemas of executors that it lacks: those of other packages."""
+    @route("GET /v1/openapi.yaml", Need.SIGN_IN)
+    async def openapi(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"application/yaml": {}})]:
+        """This document."""
         schemas: dict[str, Any] = {}
         for executor in known().values():
             schemas |= option_schema(executor)

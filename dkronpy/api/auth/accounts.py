@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
@@ -11,10 +12,11 @@ from dkronpy.api.auth.callers import Callers
 from dkronpy.api.auth.link_owners import LinkOwners
 from dkronpy.api.auth.links import LinkShape, link_shape
 from dkronpy.api.auth.oidc.people import Person
-from dkronpy.api.base.access import EVERYBODY, by, caller, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.access import EVERYBODY, by, caller
+from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
+from dkronpy.api.base.parameters import DeferredBody, InBody, PathText, RecordName
+from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.credentials import LinkOwner, TokenRecord, Via, WebSession
@@ -32,32 +34,24 @@ MAX_ROLE: Final = 10_000
 """The most bytes in a stored role. The commit that makes a token contains its roles."""
 _ANSWERED: Final = frozenset(("built_in", "updated_at", "updated_by"))
 """The fields that only answers have. Clients may send them back."""
+RoleDocument = Annotated[JsonObject, named_schema("Role")]
+_RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 
 
-class RoleRoutes:
-    def __init__(self, context: Context) -> None:
-        self._mirror = context.services.mirror
-        self._roles = context.services.catalog.roles
+class RoleRoutes(ContextResource, tag="access"):
+    @route("GET /v1/roles", Need.SIGN_IN)
+    async def roles(self, request: web.Request) -> list[RoleDocument]:
+        """The roles. Only administrators see those that neither are built in nor are their own. Returns the roles, the
+        built-in ones first."""
+        return [role_shape(role) for role in self._shown(request).values()]
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/roles", self.all),
-            web.get("/v1/roles/{role}", self.get),
-            web.put("/v1/roles/{role}", self.put),
-            web.delete("/v1/roles/{role}", self.delete),
-        ]
-
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [role_shape(role) for role in self._shown(request).values()])
-
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        name = request.match_info["role"]
+    @route("GET /v1/roles/{role}", Need.SIGN_IN)
+    async def role(self, request: web.Request, name: RecordName) -> RoleDocument:
+        """A role."""
         role = self._shown(request).get(name)
         if role is None:
             raise _unknown(name)
-        return answer(request, role_shape(role))
+        return role_shape(role)
 
     def _shown(self, request: web.Request) -> dict[str, Role]:
         """Return the roles that the caller may see: administrators see all, others don't see those of other teams."""
@@ -67,11 +61,12 @@ class RoleRoutes:
         own = {role.name for role in access.roles}
         return {name: role for name, role in roles.items() if name in BUILT_IN or name in own}
 
-    @needs(Need.ADMIN)
-    async def put(self, request: web.Request) -> web.Response:
-        """Create or replace a role. Those who have it notice at once."""
-        name = request.match_info["role"]
-        data = await json_object(request)
+    @route("PUT /v1/roles/{role}", Need.ADMIN, errors=[409, 503, 507])
+    async def put_role(self, request: web.Request, name: RecordName, data: _RoleBody) -> JsonResponse[RoleDocument]:
+        """Create or replace a role. It counts at once for everybody who has it.
+
+        200: The role, as changed.
+        201: The new role."""
         if data.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
         if name in BUILT_IN:
@@ -81,19 +76,18 @@ class RoleRoutes:
         role = validated(Role, {**data, "name": name})
         if len(msgspec.json.encode(role)) > MAX_ROLE:
             raise SpecError([("", f"the role is too large: at most {MAX_ROLE} bytes are allowed")])
-        old, new = await self._roles.put(role, by=by(request))
+        old, new = await self._catalog.roles.put(role, by=by(request))
         return answer(request, role_shape(new), status=201 if old is None else 200)
 
-    @needs(Need.ADMIN)
-    async def delete(self, request: web.Request) -> web.Response:
-        """Delete a role that no token has."""
-        name = request.match_info["role"]
+    @route("DELETE /v1/roles/{role}", Need.ADMIN, errors=[409, 503, 507])
+    async def delete_role(self, request: web.Request, name: RecordName) -> RoleDocument:
+        """Delete a role that no token has. Returns the role as it was."""
         if name in BUILT_IN:
             raise _fixed(name)
-        role = await self._roles.delete(name, by=by(request))
+        role = await self._catalog.roles.delete(name, by=by(request))
         if role is None:
             raise _unknown(name)
-        return answer(request, role_shape(role))
+        return role_shape(role)
 
 
 def role_shape(role: Role) -> dict[str, Any]:
@@ -119,6 +113,8 @@ def _fixed(name: str) -> Problem:
 _OPEN: Final = (
     "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
 )
+# A misspelt expiry would make a token that lasts for ever, so unknown fields are errors.
+_TokenBody = Annotated[TokenSpec, InBody(strict=True)]
 
 
 class TokenShape(msgspec.Struct, frozen=True):
@@ -154,47 +150,44 @@ class RevokedTokenShape(TokenShape, frozen=True):
     """The jobs whose ping URLs it could read. These still work."""
 
 
-class TokenRoutes:
-    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
-        self._callers = callers
-        self._owners = owners
-        self._settings = context.services.settings
-        self._mirror = context.services.mirror
-        self._tokens = context.services.catalog.tokens
-        self._now = context.services.now
+@dataclass
+class TokenRoutes(ContextResource, tag="access"):
+    _callers: Callers
+    _owners: LinkOwners
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/tokens", self.all),
-            web.post("/v1/tokens", self.create),
-            web.delete("/v1/tokens/{token}", self.revoke),
-        ]
-
-    @needs(Need.ADMIN)
-    async def all(self, request: web.Request) -> web.Response:
+    @route("GET /v1/tokens", Need.ADMIN)
+    async def tokens(self, request: web.Request) -> list[TokenShape]:
+        """The tokens that administrators have made. Those of the token file are not among them. Sorted by name."""
         stored = sorted(self._mirror.tokens.items())
-        return answer(request, [self._shape(name, token.value) for name, token in stored if not token.value.revoked])
+        return [self._shape(name, token.value) for name, token in stored if not token.value.revoked]
 
-    @needs(Need.ADMIN)
-    async def create(self, request: web.Request) -> web.Response:
-        """Make a token. Only this answer has its text."""
+    @route("POST /v1/tokens", Need.ADMIN, status=201, errors=[409, 503, 507])
+    async def create_token(self, request: web.Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenShape:
+        """Make a token. Only this answer has its text.
+
+        A server that lets everybody in makes no tokens, because they would protect nothing.
+
+        name: The name under which the token's changes are recorded.
+        expires_at: Default: never.
+        expires_in: Instead of `expires_at`, a duration such as `90d`."""
         if caller(request) is EVERYBODY:
             raise Problem(409, _OPEN)
-        data = await json_object(request)
-        if unknown := unknown_fields(TokenSpec, data):  # a misspelt expiry would make a token that lasts for ever
-            raise SpecError(unknown)
-        spec, now = validated(TokenSpec, data), self._now()
+        spec = await read_spec()
+        now = self._now()
         expires = spec.expires(now)
         if 0 < expires <= now:
             raise invalid(("expires_at", "is in the past: write a later time"))
-        text, record = await self._tokens.create(spec.name, spec.roles, expires, by=by(request))
+        text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=by(request))
         shape = NewTokenShape(**msgspec.structs.asdict(self._shape(spec.name, record)), token=text)
-        return answer(request, shape, status=201)
+        return shape
 
-    @needs(Need.ADMIN)
-    async def revoke(self, request: web.Request) -> web.Response:
-        name = request.match_info["token"]
-        record = await self._tokens.revoke(name, by=by(request))
+    @route("DELETE /v1/tokens/{token}", Need.ADMIN, errors=[503, 507])
+    async def revoke_token(self, request: web.Request, name: RecordName) -> RevokedTokenShape:
+        """Revoke a token. Its next request gets a 401 that says so, and its signed links end.
+
+        token: The token's name.
+        200: The token as it was, with the links that have ended."""
+        record = await self._catalog.tokens.revoke(name, by=by(request))
         if record is None:
             if any(token.name == name for token in self._settings().tokens):
                 fix = "remove its line on every server, and send them the signal HUP; its links end with it"
@@ -209,7 +202,7 @@ class TokenRoutes:
             made_tokens=_made_tokens(self._mirror, name, self._now()),
             ping_jobs=_ping_jobs(self._mirror, [self._callers.access_of(record.roles)]),
         )
-        return answer(request, shape)
+        return shape
 
     def _shape(self, name: str, token: TokenRecord) -> TokenShape:
         return TokenShape(
@@ -254,25 +247,24 @@ class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
     """The address from which it was last used."""
 
 
-class SessionRoutes:
-    def __init__(self, context: Context, callers: Callers) -> None:
-        self._sessions = context.services.catalog.sessions
-        self._callers = callers
+@dataclass
+class SessionRoutes(ContextResource, tag="access"):
+    _callers: Callers
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/sessions", self.all), web.delete("/v1/sessions/{session}", self.end)]
+    @route("GET /v1/sessions", Need.ADMIN)
+    async def sessions(self, request: web.Request) -> list[SessionShape]:
+        """The sessions of people who have signed in at the identity provider, newest first.
 
-    @needs(Need.ADMIN)
-    async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [self._shape(id, session) for id, session in self._sessions.open().items()])
+        200: Those that have not ended."""
+        return [self._shape(id, session) for id, session in self._catalog.sessions.open().items()]
 
-    @needs(Need.ADMIN)
-    async def end(self, request: web.Request) -> web.Response:
-        id = request.match_info["session"]
-        session = await self._sessions.end(id, by=by(request))
+    @route("DELETE /v1/sessions/{session}", Need.ADMIN, errors=[503, 507])
+    async def end_session(self, request: web.Request, id: PathText) -> SessionShape:
+        """End a session. Returns the session, as it was."""
+        session = await self._catalog.sessions.end(id, by=by(request))
         if session is None:
             raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
-        return answer(request, self._shape(id, session))
+        return self._shape(id, session)
 
     def _shape(self, id: str, session: WebSession) -> SessionShape:
         return SessionShape(
@@ -307,19 +299,19 @@ class LeaverShape(msgspec.Struct, frozen=True):
     """The jobs whose ping URLs they could read. These still work."""
 
 
-class PeopleRoutes:
-    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
-        self._services = context.services
-        self._callers = callers
-        self._owners = owners
+@dataclass
+class PeopleRoutes(ContextResource, tag="access"):
+    _callers: Callers
+    _owners: LinkOwners
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.delete("/v1/people/{person}", self.end)]
+    @route("DELETE /v1/people/{person}", Need.ADMIN, errors=[503, 507])
+    async def end_person(self, request: web.Request, name: PathText) -> LeaverShape:
+        """End the sessions and signed links of somebody who leaves, and revoke the token of their name.
 
-    @needs(Need.ADMIN)
-    async def end(self, request: web.Request) -> web.Response:
-        """End the sessions, the links and the token that have this name."""
-        name, catalog, mirror = request.match_info["person"], self._services.catalog, self._services.mirror
+        person: The name under which their changes are recorded.
+        200: What has ended, and what they may still have."""
+        catalog = self._catalog
+        mirror = self._mirror
         people = catalog.people.named(name)
         known = [*people, *(each for each in catalog.sessions.open().values() if each.name == name)]
         accesses = [self._callers.access_of_person(Person(name, each.groups)) for each in known]
@@ -329,10 +321,10 @@ class PeopleRoutes:
         if token is not None:
             accesses.append(self._callers.access_of(token.roles))
         links = [link_shape(self._owners, *each) for each in await self._owners.end_person(name)]
-        in_file = any(each.name == name for each in self._services.settings().tokens)
-        made = _made_tokens(mirror, name, self._services.now())
+        in_file = any(each.name == name for each in self._settings().tokens)
+        made = _made_tokens(mirror, name, self._now())
         if not (accesses or links or in_file or made):
             raise Problem(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
         catalog.auditor.note(by(request), Action.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
         pings = _ping_jobs(mirror, accesses)
-        return answer(request, LeaverShape(name, sessions, token is not None, links, in_file, made, pings))
+        return LeaverShape(name, sessions, token is not None, links, in_file, made, pings)

@@ -5,8 +5,9 @@ The link's secret is part of its path. The path is only returned when the link i
 from __future__ import annotations
 
 import logging
+from dataclasses import dataclass
 from html import escape
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import quote
 
 import msgspec
@@ -14,17 +15,17 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 
 from dkronpy.api.auth.link_owners import LinkOwners
-from dkronpy.api.base.access import by, caller, check_environment, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.idempotency import gone, once
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.access import by, caller, check_environment
+from dkronpy.api.base.describe import STRING, HtmlPage, extended_json
+from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.parameters import InBody, JobName, PathText
+from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import RunShape, Timestamp, time_or_null, triggered
 from dkronpy.core.model.auth.credentials import Link, Via
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import Deed
 from dkronpy.core.model.requests import LinkSpec
-from dkronpy.core.values.fields import validated
 from dkronpy.core.values.times import rfc3339
 from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
 
@@ -42,6 +43,8 @@ _PAGE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}</title>
 <p>This link runs the job <b>{job}</b>{once}. It is valid until {expires}.</p><p>{description}</p>
 <form method="post"><button>Run {job}</button></form>
 """
+_LinkBody = Annotated[LinkSpec, InBody(adjust={"at": None})]
+_NewLink = Annotated[web.Response, extended_json("Link", "path", path=STRING)]
 
 
 class LinkShape(msgspec.Struct, frozen=True):
@@ -77,81 +80,81 @@ class UsedLinkShape(msgspec.Struct, frozen=True):
     run: RunShape
 
 
-class LinkRoutes:
-    def __init__(self, context: Context, owners: LinkOwners) -> None:
-        self._context = context
-        self._owners = owners
-        self._mirror = context.services.mirror
-        self._links = context.services.catalog.links
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/links", self.of_all),
-            web.get("/v1/jobs/{job}/links", self.of_job),
-            web.post("/v1/jobs/{job}/links", once(self._context, self.create, self._created_again)),
-            web.delete("/v1/jobs/{job}/links/{link}", self.revoke),
-            web.put("/v1/jobs/{job}/links/{link}/owner", self.take),
-            web.get(USE, self.ask),
-            web.post(USE, once(self._context, self.use, _used)),
-        ]
-
-    @needs(Need.VIEW)
-    async def of_all(self, request: web.Request) -> web.Response:
-        """Return the links of all jobs, without their paths."""
-        visibility = self._context.visibility(request)
-        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
-        return answer(request, links)
-
-    @needs(Need.VIEW)
-    async def of_job(self, request: web.Request) -> web.Response:
-        self._context.job(name := request.match_info["job"])
-        return answer(request, self._of(name))
-
-    @needs(Need.EDIT)
-    async def create(self, request: web.Request) -> web.Response:
-        """Create a link. Only this response contains its `path`."""
-        name = request.match_info["job"]
-        spec = validated(LinkSpec, await json_object(request))
-        check_environment(request, self._context.job(name).value, spec.env)
-        usable = self._context.usable_secrets(request)
-        owner = await self._owners.of_caller(caller(request))
-        id, link = await self._links.create(name, spec, by=by(request), owner=owner, usable=usable)
-        return self._created(request, name, id, link)
+@dataclass
+class LinkRoutes(ContextResource, tag="links"):
+    _owners: LinkOwners
 
     def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._links.of(deed.job).get(deed.id)
+        stored = self._catalog.links.of(deed.job).get(deed.id)
         if stored is None:
             raise gone(f"link {deed.id}")
         return self._created(request, deed.job, deed.id, stored.value)
 
+    def _used(self, request: web.Request, deed: Deed) -> JsonResponse[UsedLinkShape]:
+        return answer(request, UsedLinkShape(deed.job, triggered(int(deed.id))), headers=_PRIVATE)
+
+    @route("GET /v1/links", Need.VIEW)
+    async def links(self, request: web.Request) -> list[LinkShape]:
+        """The signed links of all jobs, without their paths. Returns the links, the oldest first."""
+        visibility = self._context.visibility(request)
+        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
+        return links
+
+    @route("GET /v1/jobs/{job}/links", Need.VIEW)
+    async def job_links(self, request: web.Request, name: JobName) -> list[LinkShape]:
+        """A job's signed links, without their paths. Returns the links, the oldest first."""
+        self._context.job(name)
+        return self._of(name)
+
+    @route("POST /v1/jobs/{job}/links", Need.EDIT, status=201, replay=_created_again)
+    async def create_link(self, request: web.Request, name: JobName, spec: _LinkBody) -> _NewLink:
+        """Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
+
+        valid_for: A duration, such as 24h or 30d.
+        once: It can be used only once.
+        parameters: The parameters of its runs. Users of the link can't change them.
+        env: Environment variables for its runs, at most 64,000 bytes. Users of the link can't change them.
+        201: The link. Only this response has its `path`, which contains the secret."""
+        check_environment(request, self._context.job(name).value, spec.env)
+        usable = self._context.usable_secrets(request)
+        owner = await self._owners.of_caller(caller(request))
+        id, link = await self._catalog.links.create(name, spec, by=by(request), owner=owner, usable=usable)
+        return self._created(request, name, id, link)
+
     def _created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
-        path = f"/v1/links/{quote(name, safe='')}/{self._links.token(name, id, link)}"
+        path = f"/v1/links/{quote(name, safe='')}/{self._catalog.links.token(name, id, link)}"
         return answer(request, link_shape(self._owners, name, id, link, path), status=201, headers=_PRIVATE)
 
-    @needs(Need.EDIT)
-    async def revoke(self, request: web.Request) -> web.Response:
-        self._context.job(name := request.match_info["job"])
-        link = await self._links.revoke(name, id := request.match_info["link"], by=by(request))
+    @route("DELETE /v1/jobs/{job}/links/{link}", Need.EDIT, errors=[503, 507])
+    async def revoke_link(self, request: web.Request, name: JobName, id: PathText) -> LinkShape:
+        """Revoke a link. Returns the link as it was.
+
+        link: The link's id."""
+        self._context.job(name)
+        link = await self._catalog.links.revoke(name, id, by=by(request))
         if link is None:
             raise _unknown(name, id)
-        return answer(request, link_shape(self._owners, name, id, link))
+        return link_shape(self._owners, name, id, link)
 
-    @needs(Need.ADMIN)
-    async def take(self, request: web.Request) -> web.Response:
-        """Make the caller the link's owner."""
-        self._context.job(name := request.match_info["job"])
+    @route("PUT /v1/jobs/{job}/links/{link}/owner", Need.ADMIN, errors=[503, 507])
+    async def take_link(self, request: web.Request, name: JobName, id: PathText) -> LinkShape:
+        """Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
+
+        link: The link's id."""
+        self._context.job(name)
         owner = await self._owners.of_caller(caller(request))
-        link = await self._links.take(name, id := request.match_info["link"], by=by(request), owner=owner)
+        link = await self._catalog.links.take(name, id, by=by(request), owner=owner)
         if link is None:
             raise _unknown(name, id)
-        return answer(request, link_shape(self._owners, name, id, link))
+        return link_shape(self._owners, name, id, link)
 
-    @needs(Need.NOTHING)
-    async def ask(self, request: web.Request) -> web.Response:
-        """Return a page with a button, so that programs that merely open links, such as mail scanners, do not run the
-        job."""
-        name = request.match_info["job"]
-        link = self._opened(name, request)
+    @route(f"GET {USE}", Need.NOTHING)
+    async def ask_link(self, request: web.Request, name: JobName, token: PathText) -> HtmlPage:
+        """A page with a button that uses the link. The page itself does not run the job. Needs no token.
+
+        410: The link has expired or has been used."""
+        # Mail scanners open links, so only the page's button runs the job.
+        link = self._opened(name, token)
         page = _PAGE.format(
             job=escape(name),
             once=", once" if link.once else "",
@@ -160,27 +163,29 @@ class LinkRoutes:
         )
         return web.Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
-    @needs(Need.NOTHING)
-    async def use(self, request: web.Request) -> web.Response:
-        """Run the job. Ignores the body."""
-        name = request.match_info["job"]
-        self._opened(name, request)
+    @route(f"POST {USE}", Need.NOTHING, replay=_used)
+    async def use_link(self, request: web.Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkShape]:
+        """Run the link's job. Needs no token, and ignores the body.
+
+        200: The trigger is stored.
+        410: The link has expired or has been used."""
+        self._opened(name, token)
         try:
-            group = await self._links.use(name, request.match_info["token"], self._owners.lapse)
+            group = await self._catalog.links.use(name, token, self._owners.lapse)
         except (LinkNotFound, LinkExpired) as error:
             raise _problem(error) from None
-        id, _, _ = request.match_info["token"].partition(".")
+        id, _, _ = token.partition(".")
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return _used(request, Deed(name, str(group)))
+        return self._used(request, Deed(name, str(group)))
 
-    def _opened(self, name: str, request: web.Request) -> Link:
+    def _opened(self, name: str, token: str) -> Link:
         try:
-            return self._links.check(name, request.match_info["token"], self._owners.lapse)
+            return self._catalog.links.check(name, token, self._owners.lapse)
         except (LinkNotFound, LinkExpired) as error:
             raise _problem(error) from None
 
     def _of(self, job: str) -> list[LinkShape]:
-        links = sorted(self._links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
+        links = sorted(self._catalog.links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
         return [link_shape(self._owners, job, id, stored.value) for id, stored in links]
 
 
@@ -209,10 +214,6 @@ def is_use(request: web.Request) -> bool:
     """Whether the request uses a link. It needs no token, and its path is a secret."""
     resource = request.match_info.route.resource
     return resource is not None and resource.canonical in (USE, TAKE)
-
-
-def _used(request: web.Request, deed: Deed) -> web.Response:
-    return answer(request, UsedLinkShape(deed.job, triggered(int(deed.id))), headers=_PRIVATE)
 
 
 def _problem(error: LinkNotFound | LinkExpired) -> Problem:

@@ -23,8 +23,8 @@ from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #
-# Every handler states its need with `@needs`, and `x-needs` in openapi.yaml repeats it. A handler whose path names no
-# job leaves out what the caller may not see: it reads `Context.visibility(request)`.
+# Every route declares the permission that it needs. If the path names no job, the handler itself has to leave out what
+# the caller may not see, with `Context.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}

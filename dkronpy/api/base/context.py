@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibilities, Visibility, caller
+from dkronpy.api.base.access import Visibilities, Visibility, caller, writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJson
 from dkronpy.api.base.responses import Problem, no_job
@@ -135,8 +135,8 @@ class Hooks:
     def job_fields(self) -> ExtraFields | None:
         return None
 
-    def job_filters(self, request: web.Request) -> Iterable[Callable[[Job], bool]]:
-        """Return the tests that the query sets for the jobs in a list. Raises Problem 400."""
+    def job_filters(self, counterpart: bool | None) -> Iterable[Callable[[Job], bool]]:
+        """Return the tests for those query parameters of a list of jobs that only a feature can evaluate."""
         return ()
 
     def channels(self) -> Collection[str]:
@@ -254,9 +254,13 @@ class Context:
             return self.job_json.body(job)
         return self.job_json.body(job, self.visibility(request).hidden_relatives(name))
 
-    def member(self, request: web.Request) -> Member:
-        """Return the node that the request's path names. Raises Problem 404."""
-        name = request.match_info["node"]
+    def writable_job(self, request: web.Request, name: str) -> Job:
+        """Return the job of that name, if the caller may write it. Raises Problem 403 or 404."""
+        job = self.job(name).value
+        return writable(request, job, job)
+
+    def member(self, request: web.Request, name: str) -> Member:
+        """Return the node of that name, if the caller may see it. Raises Problem 404."""
         for member in self.surroundings(request).members:
             if member.name == name:
                 return member

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import functools
 import hashlib
 import hmac
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Final
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from dkronpy.api.base.access import by, required
 from dkronpy.api.base.context import Context
+from dkronpy.api.base.describe import STRING, HttpHeader
 from dkronpy.api.base.requests import read_body
 from dkronpy.api.base.responses import Problem, invalid
 from dkronpy.core.model.auth.roles import Need
@@ -22,19 +23,25 @@ from dkronpy.storage.catalog.writing import KEYED, JobError, KeyedRequest
 
 HEADER: Final = "Idempotency-Key"
 _KEY: Final = re.compile(r"[ -~]{1,255}")
-_Handler = Callable[[web.Request], Awaitable[web.Response]]
+IDEMPOTENCY_KEY: Final = HttpHeader(
+    HEADER,
+    "A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key "
+    "within 24 hours, to any server, it has no second effect. The response then has the header "
+    "`Idempotent-Replayed: true`, the first status, and the same run, backfill, link or silence. It shows them and the "
+    "job as they are now, without warnings. A request that is refused or changes nothing does not use up its key. Each "
+    "caller and each signed link has its own keys, and keeps the newest 50,000. Routes that don't list this header "
+    "ignore it.",
+    schema={**STRING, "minLength": 1, "maxLength": 255, "pattern": "^[ -~]+$"},
+)
 
 
-def once(context: Context, handler: _Handler, again: Callable[[web.Request, Deed], web.Response]) -> _Handler:
+def once(context: Context, handler: Handler, again: Callable[[web.Request, Deed], web.Response]) -> Handler:
     """Return a handler that carries out each request with a key only once. `again` answers its repetitions.
 
     The commit that has the handler's effect must name its `Deed`."""
     receipts = context.services.catalog.receipts
 
-    @functools.wraps(handler)
-    async def handle(request: web.Request) -> web.Response:
-        if HEADER not in request.headers:
-            return await handler(request)
+    async def handle(request: web.Request) -> web.StreamResponse:
         keyed = await _keyed(request)
         if (receipt := await receipts.find(keyed.id)) is None:
             token = KEYED.set(keyed)
@@ -52,7 +59,7 @@ def once(context: Context, handler: _Handler, again: Callable[[web.Request, Deed
         response.headers["Idempotent-Replayed"] = "true"
         return response
 
-    return handle
+    return lambda request: handle(request) if HEADER in request.headers else handler(request)
 
 
 def gone(what: str) -> Problem:

@@ -1,4 +1,4 @@
-"""Reads and checks requests: JSON bodies, query parameters, preconditions."""
+"""Reads the JSON bodies and the precondition headers of requests."""
 
 from __future__ import annotations
 
@@ -9,10 +9,8 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
+from dkronpy.api.base.describe import HttpHeader
 from dkronpy.api.base.responses import Problem, invalid
-from dkronpy.core.values.fields import check_name
-from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import parse_duration
 from dkronpy.util.files.documents import Number, parse_one
 from dkronpy.util.files.text import FormatError, decoded
 
@@ -20,6 +18,7 @@ MAX_BODY: Final = 1 << 20
 """The most bytes in a request's body. Restores and imports have their own limits."""
 SAFE: Final = frozenset({"GET", "HEAD"})
 """The methods that change nothing."""
+URLENCODED: Final = "application/x-www-form-urlencoded"
 _DECODER: Final = msgspec.json.Decoder(float_hook=Number)
 _ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
 """An escape in a JSON string. `half` is a surrogate without its partner."""
@@ -28,15 +27,6 @@ _ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a
 def subject_of(path: str) -> str:
     """Return the first part of a path, not counting `/v1`: `jobs` of `/v1/jobs/backup`."""
     return path.removeprefix("/v1").removeprefix("/").partition("/")[0]
-
-
-def name_in_path(request: web.Request, part: str) -> str:
-    """Return the name in a part of the path. Raises Problem 400 if nothing can have it."""
-    name = request.match_info[part]
-    try:
-        return check_name(name)
-    except ValueError as error:
-        raise invalid(("name", str(error))) from None
 
 
 async def json_object(request: web.Request) -> dict[str, Any]:
@@ -56,7 +46,10 @@ def as_object(body: object) -> dict[str, Any]:
     return body
 
 
-async def read_body(request: web.Request) -> bytes:
+async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes:
+    """Return the body. `max_bytes` replaces the server's limit. Raises Problem 413."""
+    if max_bytes is not None:
+        request = request.clone(client_max_size=max_bytes)
     try:
         return await request.read()
     except web.HTTPRequestEntityTooLarge:
@@ -102,73 +95,14 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
     return data, [("", message) for message, applies in flaws.items() if applies]
 
 
-def integer(request: web.Request, name: str, default: int, *, least: int = 0, most: int = 2**53) -> int:
-    """Return a whole number from the query. Raises Problem 400."""
-    text = request.query.get(name, "")
-    if not text:
-        return default
-    digits = text.removeprefix("-")
-    if not (digits.isascii() and digits.isdigit() and len(digits) < 20 and least <= int(text) <= most):
-        raise invalid((name, f"must be a whole number from {least} to {most}, not {text[:40]!r}"))
-    return int(text)
-
-
-def run_in_path(request: web.Request, name: str) -> int:
-    """Return the run that a part of the path names; 0, which no run has, if it can't be one."""
-    text = request.match_info[name]
-    number = int(text) if text.isascii() and text.isdigit() and len(text) < 20 else 0
-    return number if number < 1 << 63 else 0
-
-
-def tags(request: web.Request) -> dict[str, str]:
-    """Return the tags in a query such as `tags[role]=web`."""
-    return {match[1]: value for name, value in request.query.items() if (match := _TAG.fullmatch(name))}
-
-
-def switch(request: web.Request, name: str) -> bool | None:
-    """Return a boolean from the query; None if it is not given. Raises Problem 400."""
-    text = request.query.get(name, "").lower()
-    if text not in _SWITCH:
-        raise invalid((name, f"must be true or false, not {text[:40]!r}"))
-    return _SWITCH[text]
-
-
-def present(request: web.Request, name: str) -> bool:
-    """Whether the query sets a flag: `?name`, `?name=` or `?name=true`, but not `?name=false`."""
-    return name in request.query and request.query[name].lower() not in ("false", "0")
-
-
-_TAG: Final = re.compile(r"tags\[(.+)\]", re.DOTALL)
-_SWITCH: Final = {"": None, "true": True, "1": True, "false": False, "0": False}
-
-
-def time(request: web.Request, name: str, default: int | None) -> int | None:
-    """Return an RFC 3339 time from the query as ns since the epoch. Raises Problem 400."""
-    text = request.query.get(name, "")
-    if not text:
-        return default
-    try:
-        return parse_rfc3339(text.replace(" ", "+"))  # a + in a query stands for a space
-    except ValueError as error:
-        raise invalid((name, str(error))) from None
-
-
-def duration(request: web.Request, name: str) -> int | None:
-    """Return a duration from the query in ns; None if it is not given. Raises Problem 400."""
-    text = request.query.get(name, "")
-    if not text:
-        return None
-    try:
-        return parse_duration(text, years=True)
-    except ValueError as error:
-        raise invalid((name, str(error))) from None
-
-
 # ---- Entity tags in the headers If-Match and If-None-Match.
 #
 # Proxies that compress responses change their tags, and clients send these back: nginx makes `W/"9"` of `"9"`, Apache
 # `"9-gzip"`. All of them name the same revision.
 
+IF_NONE_MATCH: Final = HttpHeader("If-None-Match", "`*`: only create it, and respond with 412 if it already exists.")
+_IF_MATCH_TEXT: Final = "The ETag that the job had when you read it. If the job has changed since, the response is 412."
+PRECONDITIONS: Final = (HttpHeader("If-Match", _IF_MATCH_TEXT), IF_NONE_MATCH)
 _ENTITY_TAG: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
 
 

@@ -1,14 +1,15 @@
-"""Responses: JSON, and problem documents for errors."""
+"""Builds the API's responses: JSON, and problem documents for errors."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
-from typing import Final
+from typing import Annotated, Any, Final, Generic, TypeVar
 
 import msgspec
 from aiohttp import web
 
+from dkronpy.api.base.describe import TOTAL_COUNT, MediaTypes, schema_ref
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.writers.external_runs import PingNotFound
 from dkronpy.storage.catalog.writing import (
@@ -30,27 +31,36 @@ from dkronpy.storage.store.contract import OutcomeUnknown, StoreError, StoreFull
 
 encode: Final = msgspec.json.Encoder().encode
 _JSON: Final = {"Content-Type": "application/json; charset=utf-8"}
+_Value = TypeVar("_Value")
+
+
+class JsonResponse(web.Response, Generic[_Value]):
+    """A response whose body is the JSON of a `_Value`."""
+
+
+CountedList = Annotated[JsonResponse[list[_Value]], TOTAL_COUNT]
 
 
 def answer(
-    request: web.Request, body: object, *, status: int = 200, headers: Mapping[str, str] | None = None
-) -> web.Response:
+    request: web.Request, body: _Value, *, status: int = 200, headers: Mapping[str, str] | None = None
+) -> JsonResponse[_Value]:
     """Return a response with `body` as JSON. `body` is a struct or a JSON value."""
     return answer_bytes(request, encode(body), status=status, headers=headers)
 
 
 def answer_bytes(
     request: web.Request, body: bytes, *, status: int = 200, headers: Mapping[str, str] | None = None
-) -> web.Response:
+) -> JsonResponse[Any]:
     """Return a response with `body`, which is already encoded as JSON."""
     if "?" in request.raw_path and "pretty" in request.query:
         body = msgspec.json.format(body, indent=4)
-    return web.Response(body=body, status=status, headers=_JSON if headers is None else {**_JSON, **headers})
+    return JsonResponse(body=body, status=status, headers=_JSON if headers is None else {**_JSON, **headers})
 
 
 # ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.
 
 PROBLEM_JSON: Final = "application/problem+json"
+ProblemResponse = Annotated[web.Response, MediaTypes({PROBLEM_JSON: schema_ref("Problem")})]
 
 
 class FieldError(msgspec.Struct, frozen=True):
@@ -102,6 +112,14 @@ def _printable(text: str) -> str:
 def invalid(*errors: tuple[str, str]) -> Problem:
     """Return a 400 for invalid values, given as (field, message) pairs."""
     return Problem(400, str(SpecError(list(errors))), errors)
+
+
+def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _Value:
+    """Return `parse(value)`. A ValueError becomes Problem 400 for this field."""
+    try:
+        return parse(value)
+    except ValueError as error:
+        raise invalid((field, str(error))) from None
 
 
 def no_job(name: str) -> Problem:

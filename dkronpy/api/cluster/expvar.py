@@ -10,10 +10,8 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
 
@@ -46,21 +44,15 @@ class DebugVariablesShape(msgspec.Struct, frozen=True):
     """1 on the leader, else 0."""
 
 
-class ExpvarRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/debug/vars", self.get)]
-
-    @needs(Need.VIEW_ALL)
-    async def get(self, request: web.Request) -> web.Response:
-        leads = self._services.cluster.leading()
+class ExpvarRoutes(ContextResource, tag="cluster"):
+    @route("GET /debug/vars", Need.VIEW_ALL)
+    async def debug_variables(self, request: web.Request) -> DebugVariablesShape:
+        """The variables that Dkron publishes by Go's expvar, for monitors that read them."""
+        leads = self._cluster.leading()
         jobs = self._context.jobs(request) if leads else []
         entries = {stored.value.name: line async for stored in unhurried(jobs) if (line := _entry(stored.value))}
-        node = self._services.settings().node_name
-        return answer(request, DebugVariablesShape([sys.argv[0], "agent"], entries, _memory(), node, int(leads)))
+        node = self._settings().node_name
+        return DebugVariablesShape([sys.argv[0], "agent"], entries, _memory(), node, int(leads))
 
 
 def _entry(job: Job) -> str:

@@ -6,11 +6,12 @@ import asyncio
 
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Cluster, Context
-from dkronpy.api.base.requests import switch
-from dkronpy.api.base.responses import Problem, answer
-from dkronpy.api.cluster.join_command import NoPlace, join_command
+from dkronpy.api.base.access import by
+from dkronpy.api.base.context import Cluster
+from dkronpy.api.base.query import QueryBoolean
+from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.cluster.join_command import JoinCommandShape, NoPlace, join_command
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.nodes.member import Member
@@ -21,28 +22,25 @@ def nodes_of(cluster: Cluster) -> list[Member]:
     return [member for member in cluster.members() if "dkron_server" in member.tags]
 
 
-class JoiningRoutes:
-    def __init__(self, context: Context) -> None:
-        self._services = context.services
-        self._catalog = context.services.catalog
+class JoiningRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/join-command", Need.ADMIN, errors=[409, 503])
+    async def join_command(self, request: web.Request, agent: QueryBoolean) -> JsonResponse[JoinCommandShape]:
+        """The command line that starts another node. It has the cluster's key, so the request is audited.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/join-command", self.command)]
-
-    @needs(Need.ADMIN)
-    async def command(self, request: web.Request) -> web.Response:
-        agent, key = bool(switch(request, "agent")), await self._key()
-        nodes = nodes_of(self._services.cluster)
+        agent: For a node that only runs jobs, instead of a server.
+        200: The command line, and what else the node needs."""
+        key = await self._key()
+        nodes = nodes_of(self._cluster)
         try:
-            command = await asyncio.to_thread(join_command, self._services.settings(), nodes, key, agent=agent)
+            command = await asyncio.to_thread(join_command, self._settings(), nodes, key, agent=bool(agent))
         except NoPlace as error:
             raise Problem(409, str(error)) from None
-        self._catalog.auditor.note(by(request), Action.READ, ObjectKind.KEYRING, detail="for a new node")
+        self._auditor.note(by(request), Action.READ, ObjectKind.KEYRING, detail="for a new node")
         return answer(request, command, headers={"Cache-Control": "no-store"})
 
     async def _key(self) -> str:
         """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""
-        keyring = self._services.cluster.keyring()
+        keyring = self._cluster.keyring()
         if keyring is None:
             return ""
         in_use = [*(await keyring.list_keys()).primary]

@@ -14,9 +14,9 @@ from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.describe import STRING, MediaTypes
+from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.routing import ContextResource, Resource, route
 from dkronpy.api.base.shapes import Availability, Timestamp
 from dkronpy.cluster.metrics import Metrics
 from dkronpy.core.model.auth.roles import Need
@@ -109,25 +109,15 @@ class LivenessShape(msgspec.Struct, frozen=True):
 _LACKING: Final = "jobs lack a channel, a secret, a calendar or a way to mail their owners: dkron status names them"
 
 
-class HealthRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-        self._cluster = context.services.cluster
+class HealthRoutes(ContextResource, tag="cluster"):
+    @route("GET /health", Need.NOTHING, responses={503: HealthShape})
+    async def health(self, request: web.Request) -> JsonResponse[HealthShape]:
+        """The server's health, and the leader. For people and alerts; needs no token.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/health", self.health),
-            web.get("/readiness", self.readiness),
-            web.get("/liveness", self.liveness),
-        ]
-
-    @needs(Need.NOTHING)
-    async def health(self, request: web.Request) -> web.Response:
-        """Return 503 while this server has a problem that needs attention. Alarms and outages don't change the status:
-        otherwise a load balancer would take out every server."""
+        200: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
+        503: Something needs attention; `issues` says what."""
         issues = [*self._services.faults()]
-        mirror, (store, stale_since) = self._services.mirror, self._store()
+        mirror, (store, stale_since) = self._mirror, self._store()
         lacking = [_LACKING] if any(map(self._context.provisions.lack, mirror.references)) else ()
         alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
         body = HealthShape(
@@ -141,20 +131,24 @@ class HealthRoutes:
             alarms=alarms or UNSET,  # their texts may name jobs, and this needs no token
             jobs_in_outage=len(mirror.outages) or UNSET,
         )
+        # Alarms and outages don't change the status, because a load balancer would then take out every server.
         return answer(request, body, status=503 if issues else 200)
 
-    @needs(Need.NOTHING)
-    async def readiness(self, request: web.Request) -> web.Response:
-        """Return 503 once the server is stopping. While the store is unavailable, the server still handles reads."""
+    @route("GET /readiness", Need.NOTHING, responses={503: ReadinessShape})
+    async def readiness(self, request: web.Request) -> JsonResponse[ReadinessShape]:
+        """Whether this server accepts requests. For load balancers; needs no token.
+
+        200: The server is ready. While the store is unavailable, it handles reads from its copy and rejects writes.
+        503: The server is stopping."""
         stops = self._cluster.stopping()
         body = ReadinessShape("stopping" if stops else "ready", *self._store())
         return answer(request, body, status=503 if stops else 200)
 
-    @needs(Need.NOTHING)
-    async def liveness(self, request: web.Request) -> web.Response:
-        """Return 200. A server whose event loop hangs can't respond, and one that loses an essential part exits by
-        itself."""
-        return answer(request, LivenessShape())
+    @route("GET /liveness", Need.NOTHING)
+    async def liveness(self, request: web.Request) -> LivenessShape:
+        """Whether this server is alive. If it does not respond, restart it. Needs no token."""
+        # Nothing is checked: a hanging event loop can't respond, and a server exits if it loses an essential part.
+        return LivenessShape()
 
     def _store(self) -> tuple[Availability, str | UnsetType]:
         since = self._services.stale_since()
@@ -164,7 +158,7 @@ class HealthRoutes:
 # ---- GET /metrics: the metrics in Prometheus' text format.
 
 
-class MetricsRoutes:
+class MetricsRoutes(Resource, tag="cluster"):
     """Without `jobs`, it leaves out all that names a job."""
 
     def __init__(self, metrics: Metrics, *, jobs: bool = True) -> None:
@@ -172,13 +166,10 @@ class MetricsRoutes:
         self._jobs = jobs
         self._writing = asyncio.Lock()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/metrics", self.get)]
-
-    @needs(Need.VIEW_ALL)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return all metrics. They are collected in the event loop, which owns the data, and formatted in a thread,
-        because that takes longer."""
+    @route("GET /metrics", Need.VIEW_ALL, operation_id="metrics")
+    async def get(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"text/plain": STRING})]:
+        """The metrics in Prometheus' text format."""
+        # The event loop owns the data, so it collects the metrics. Formatting takes longer, so a thread does that.
         async with self._writing:
             metrics, lead = self._metrics, self._metrics.lead if self._jobs else None
             begun = time.perf_counter()

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 from msgspec.structs import asdict
 
-from dkronpy.api.base.access import Visibility, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import integer, tags
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.parameters import ExistingNode, PathText
+from dkronpy.api.base.query import QueryEntries, QueryText, integer
+from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import (
     DrainShape,
     NodeLimitsShape,
@@ -62,44 +63,39 @@ class NodeWithJobsShape(NodeShape, frozen=True, gc=False):
     jobs_total: int
 
 
-class NodeRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._cluster = context.services.cluster
-        self._mirror = context.services.mirror
+class NodeRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/nodes", Need.SIGN_IN)
+    async def nodes(
+        self, request: web.Request, tags: QueryEntries, executor: QueryText, su: QueryText
+    ) -> list[NodeShape]:
+        """The nodes, with the number of executions on each. Sorted by name.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/nodes", self.all),
-            web.get("/v1/nodes/{node}", self.get),
-        ]
-
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return all nodes, sorted by name. With `?tags[role]=web`, return only those that a job with these tags could
-        use now. With `executor` and `su`, leave out those whose limits forbid such a job."""
+        tags: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
+        executor: Leaves out the nodes whose limits forbid jobs with this executor.
+        su: With `executor=shell`, the job's user. The default is the agent's user."""
         members = sorted(self._context.surroundings(request).members, key=lambda member: member.name)
-        if wanted := tags(request):
-            picked = set(matching(wanted, self._open(members)))
+        if tags:
+            picked = set(matching(dict(tags), self._open(members)))
             members = [member for member in members if member.name in picked]
-        if executor := request.query.get("executor"):
-            config = {"su": request.query.get("su", "")}
-            members = [member for member in members if not member.refusal(executor, config)]
-        return answer(request, self._shapes(members, self._context.visibility(request)))
+        if executor:
+            members = [member for member in members if not member.refusal(executor, {"su": su})]
+        return self._shapes(members, self._context.visibility(request))
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return a node, and the jobs that can run on it."""
-        limit = integer(request, "limit", 100, least=1, most=MAX_NAMES)
-        members = [self._context.member(request)]
-        there = self._open(members)
+    @route("GET /v1/nodes/{node}", Need.SIGN_IN)
+    async def node(
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_NAMES)] = 100, member: ExistingNode
+    ) -> NodeWithJobsShape:
+        """A node, and the jobs that can run on it.
+
+        limit: Of the jobs."""
+        there = self._open([member])
         fitting = [
             stored.value.name
             async for stored in unhurried(self._context.jobs(request))
             if matching(stored.value.tags, able(stored.value, there))
         ]
-        (node,) = self._shapes(members, self._context.visibility(request))
-        return answer(request, NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting)))
+        (node,) = self._shapes([member], self._context.visibility(request))
+        return NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
 
     def _open(self, members: list[Member]) -> list[Member]:
         """Return the members that are not drained."""
@@ -174,29 +170,23 @@ def plugin_shape(plugin: Description) -> NotifierShape:
     return NotifierShape(plugin.name, plugin.description, options, plugin.package)
 
 
-class ExecutorRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/executors", self.all),
-            web.get("/v1/executors/{executor}", self.get),
-        ]
-
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
+class ExecutorRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/executors", Need.SIGN_IN)
+    async def executors(self, request: web.Request) -> list[ExecutorShape]:
+        """The executors that jobs can have, with their options and the nodes that can run them. Sorted by name."""
         members = self._context.surroundings(request).members
-        return answer(request, [self._shape(description, members) for _, description in sorted(known().items())])
+        return [self._shape(description, members) for _, description in sorted(known().items())]
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        name = request.match_info["executor"]
+    @route("GET /v1/executors/{executor}", Need.SIGN_IN)
+    async def executor(self, request: web.Request, name: PathText) -> ExecutorShape:
+        """An executor.
+
+        executor: The executor's name, such as `shell`."""
         description = known().get(name)
         if description is None:
             meant = suggestion(name[:80], known())
             raise Problem(404, f"there is no executor {name[:80]!r}{meant}: GET /v1/executors lists them")
-        return answer(request, self._shape(description, self._context.surroundings(request).members))
+        return self._shape(description, self._context.surroundings(request).members)
 
     def _shape(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
         nodes = [node.name for node in members if node.alive and node.can_run(executor.name)]

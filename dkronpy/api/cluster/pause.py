@@ -6,18 +6,19 @@ import asyncio
 import heapq
 import logging
 from functools import partial
-from typing import Final
+from typing import Annotated, Final
 
 from aiohttp import web
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, by, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.describe import JsonObject, object_of
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import answer, invalid
-from dkronpy.api.base.shapes import SkippedJobShape, pause_shape
+from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, parse_note
+from dkronpy.api.base.responses import parse_field
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.shapes import PauseShape, SkippedJobShape, pause_shape
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import Urgency
@@ -31,8 +32,6 @@ from dkronpy.storage.history.contract import HistoryError, Query
 
 log = logging.getLogger(__name__)
 
-MAX_REASON: Final = 1000
-"""The most characters in the reason for a pause."""
 MAX_NAMED: Final = 1000
 """The most skipped jobs in an answer."""
 _RECORDS: Final = 10_000
@@ -41,44 +40,35 @@ _PATIENCE: Final = 3.0
 """Seconds that the history has for that."""
 _AT_ONCE: Final = 100
 """How many schedules are looked at before other tasks get a turn."""
+_PAUSE_BODY: Final = InBody(object_of(reason=NOTE_SCHEMA) | {"nullable": True})
 
 
-class PauseRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._controls = context.services.catalog.controls
+class PauseRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/pause", Need.SIGN_IN)
+    async def paused(self, request: web.Request) -> PauseShape:
+        """Whether all scheduling is paused."""
+        return pause_shape(self._context.shown_pause, standby=self._context.dormant)
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/pause", self.paused),
-            web.post("/v1/pause", self.pause),
-            web.post("/v1/unpause", self.unpause),
-        ]
-
-    @needs(Need.SIGN_IN)
-    async def paused(self, request: web.Request) -> web.Response:
-        return answer(request, pause_shape(self._context.shown_pause, standby=self._context.dormant))
-
-    @needs(Need.ADMIN)
-    async def pause(self, request: web.Request) -> web.Response:
-        reason = (await json_object(request)).get("reason") or ""
-        if not isinstance(reason, str) or len(reason) > MAX_REASON:
-            raise invalid(("reason", f"must be a string of at most {MAX_REASON} characters"))
-        pause = await self._controls.pause(reason=reason, by=by(request))
+    @route("POST /v1/pause", Need.ADMIN, errors=[503, 507])
+    async def pause(self, request: web.Request, body: Annotated[JsonObject, _PAUSE_BODY]) -> PauseShape:
+        """Pause all scheduling in the cluster. Runs in flight continue. If scheduling is already paused, nothing
+        changes."""
+        reason = parse_field("reason", parse_note, body.get("reason"))
+        pause = await self._catalog.controls.pause(reason=reason, by=by(request))
         urgent = sum(_is_urgent(stored.value) for stored in self._context.visibility(request).jobs.values())
-        return answer(request, replace(pause_shape(pause), urgent_jobs=urgent or UNSET))
+        return replace(pause_shape(pause), urgent_jobs=urgent or UNSET)
 
-    @needs(Need.ADMIN)
-    async def unpause(self, request: web.Request) -> web.Response:
+    @route("POST /v1/unpause", Need.ADMIN, errors=[503, 507])
+    async def unpause(self, request: web.Request) -> PauseShape:
+        """End the pause. Fires that were due during the pause are recorded as skipped."""
         before = self._context.shown_pause
-        pause = await self._controls.unpause(by=by(request))
+        pause = await self._catalog.controls.unpause(by=by(request))
         shape = pause_shape(pause)
         ended_now = pause.until > 0 and pause != before
         if ended_now and (skipped := await self._skipped(pause, self._context.visibility(request))):
             worst = heapq.nsmallest(MAX_NAMED, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
             shape = replace(shape, skipped=worst, skipped_jobs=len(skipped))
-        return answer(request, shape)
+        return shape
 
     async def _skipped(self, pause: Pause, visibility: Visibility) -> list[SkippedJobShape]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because

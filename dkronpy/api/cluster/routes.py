@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import pairwise
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from aiohttp import web
 
 from dkronpy import __version__
-from dkronpy.api.base.access import EVERYBODY, by, caller, needs
-from dkronpy.api.base.context import Context, Keyring
+from dkronpy.api.base.access import EVERYBODY, by, caller
+from dkronpy.api.base.context import Keyring
+from dkronpy.api.base.describe import STRING, Doc, JsonObject, MediaTypes, object_of, schema_ref
 from dkronpy.api.base.pages import redirect, wants_page
+from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
+from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, ProblemResponse, answer, invalid, parse_field
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import MemberShape, Timestamp, member_shape, one_of, time_or_null
 from dkronpy.api.jobs.validation import servers_before_shadows
 from dkronpy.cluster.config.values import parse_key
@@ -25,7 +29,6 @@ from dkronpy.core.model.auth.roles import OF_ALL, OF_JOB, Need
 from dkronpy.core.model.nodes.member import Member, MemberStatus, PeerState
 from dkronpy.core.model.records import ClusterSettings, WrittenSettings
 from dkronpy.core.model.unknown_fields import check_names
-from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import default_zone, zone
 from dkronpy.core.values.environment import secrets_in
 from dkronpy.core.values.fields import SpecError, validated
@@ -79,43 +82,24 @@ class PeerShape(msgspec.Struct, frozen=True):
     """`leader`: won the election. `unreachable`: can't be reached by the server that sends the response."""
 
 
-class ClusterRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-        self._cluster = context.services.cluster
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/", self.root),
-            web.get("/v1", self.index),
-            web.get("/v1/", self.index),
-            web.get("/v1/whoami", self.whoami),
-            web.get("/v1/leader", self.leader),
-            web.get("/v1/isleader", self.is_leader),
-            web.get("/v1/members", self.members),
-            web.get("/v1/raft/peers", self.peers),
-            web.post("/v1/nodes/{node}/drain", self.drain),
-            web.post("/v1/nodes/{node}/undrain", self.undrain),
-            web.post("/v1/nodes/{node}/leave", self.dismiss),
-            web.post("/v1/leave", self.leave),
-        ]
-
+class ClusterRoutes(ContextResource, tag="cluster"):
     def _shape(self, member: Member) -> MemberShape:
-        return member_shape(member, self._services.mirror.drains.get(member.name))
+        return member_shape(member, self._mirror.drains.get(member.name))
 
-    @needs(Need.SIGN_IN)
-    async def root(self, request: web.Request) -> web.Response:
-        """Redirect a browser to the dashboard, and describe the node to a program."""
+    @route("GET /", Need.SIGN_IN)
+    async def root(
+        self, request: web.Request
+    ) -> Annotated[web.Response, MediaTypes({"application/json": schema_ref("Index")})]:
+        """A summary of the node. Browsers, which accept `text/html`, are redirected to the dashboard."""
         if wants_page(request):
             return redirect(request)
-        response = await self.index(request)
-        response.headers["Vary"] = "Accept"
-        return response
+        return answer(request, await self.index(request), headers={"Vary": "Accept"})
 
-    @needs(Need.SIGN_IN)
-    async def index(self, request: web.Request) -> web.Response:
-        settings = self._services.settings()
+    @route("GET /v1", Need.SIGN_IN)
+    @route("GET /v1/", Need.SIGN_IN, operation_id="indexWithSlash")
+    async def index(self, request: web.Request) -> IndexShape:
+        """A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash."""
+        settings = self._settings()
         members = self._context.surroundings(request).members
         tags = dict[str, str]()
         for member in members:
@@ -136,7 +120,7 @@ class ClusterRoutes:
             "version": __version__,
             "timezone": default_zone().name,
             "backend": str(settings.backend),
-            "backend_status": "200" if self._services.mirror.healthy else "503",
+            "backend_status": "200" if self._mirror.healthy else "503",
             "shadows": "false" if servers_before_shadows(members) else "true",
         }
         serf = {
@@ -147,12 +131,16 @@ class ClusterRoutes:
             "encrypted": "true" if settings.encrypt else "false",
             "coordinate_resets": "0",
         }
-        return answer(request, IndexShape(agent, serf, tags))
+        return IndexShape(agent, serf, tags)
 
-    @needs(Need.SIGN_IN)
-    async def whoami(self, request: web.Request) -> web.Response:
-        who, visibility, job = caller(request), self._context.visibility(request), request.query.get("job", "")
-        mirror = self._services.mirror
+    @route("GET /v1/whoami", Need.SIGN_IN)
+    async def whoami(self, request: web.Request, job: QueryText) -> CallerShape:
+        """Who sent the request, and what their roles allow.
+
+        job: The name of a job, which may be a deleted or a new one."""
+        who = caller(request)
+        visibility = self._context.visibility(request)
+        mirror = self._mirror
         proof = mirror.tokens.get(who.name) if who.via is Via.TOKEN else mirror.sessions.get(who.session)
         shape = CallerShape(
             name=who.name,
@@ -167,72 +155,82 @@ class ClusterRoutes:
             version=__version__,
             timezone=default_zone().name,
         )
-        return answer(request, shape)
+        return shape
 
-    @needs(Need.SIGN_IN)
-    async def leader(self, request: web.Request) -> web.Response:
+    @route("GET /v1/leader", Need.SIGN_IN, errors=[503])
+    async def leader(self, request: web.Request) -> MemberShape:
+        """The leader."""
         name = self._cluster.leader()
         for member in self._cluster.members():
             if member.name == name:
-                return answer(request, self._shape(member))
+                return self._shape(member)
         raise Problem(503, "there is currently no leader: try again", headers={"Retry-After": "1"})
 
-    @needs(Need.SIGN_IN)
-    async def is_leader(self, request: web.Request) -> web.Response:
+    @route("GET /v1/isleader", Need.SIGN_IN, responses={404: Literal["I am a follower"]})
+    async def is_leader(self, request: web.Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
+        """Whether this node is the leader.
+
+        200: It does.
+        404: It does not."""
         if self._cluster.leading():
             return answer(request, "I am a leader")
         return answer(request, "I am a follower", status=404)
 
-    @needs(Need.SIGN_IN)
-    async def members(self, request: web.Request) -> web.Response:
+    @route("GET /v1/members", Need.SIGN_IN)
+    async def members(self, request: web.Request) -> CountedList[MemberShape]:
+        """All known nodes."""
         shapes = [self._shape(member) for member in self._context.surroundings(request).members]
         return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
-    @needs(Need.SIGN_IN)
-    async def peers(self, request: web.Request) -> web.Response:
-        return answer(request, [PeerShape(peer.node, peer.address, peer.state) for peer in self._cluster.peers()])
+    @route("GET /v1/raft/peers", Need.SIGN_IN)
+    async def peers(self, request: web.Request) -> list[PeerShape]:
+        """The servers that elect the leader, as seen by this one. Sorted by name."""
+        return [PeerShape(peer.node, peer.address, peer.state) for peer in self._cluster.peers()]
 
-    @needs(Need.ADMIN)
-    async def drain(self, request: web.Request) -> web.Response:
-        member = self._context.member(request)
-        await self._services.catalog.controls.drain(member.name, by=by(request))
-        return answer(request, self._shape(member))
+    @route("POST /v1/nodes/{node}/drain", Need.ADMIN, errors=[503, 507])
+    async def drain(self, request: web.Request, member: ExistingNode) -> MemberShape:
+        """Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same
+        node."""
+        await self._catalog.controls.drain(member.name, by=by(request))
+        return self._shape(member)
 
-    @needs(Need.ADMIN)
-    async def undrain(self, request: web.Request) -> web.Response:
-        member = self._context.member(request)
-        await self._services.catalog.controls.undrain(member.name, by=by(request))
-        return answer(request, self._shape(member))
+    @route("POST /v1/nodes/{node}/undrain", Need.ADMIN, errors=[503, 507])
+    async def undrain(self, request: web.Request, member: ExistingNode) -> MemberShape:
+        """Stop draining a node."""
+        await self._catalog.controls.undrain(member.name, by=by(request))
+        return self._shape(member)
 
-    @needs(Need.ADMIN)
-    async def dismiss(self, request: web.Request) -> web.Response:
-        """Make any node leave the cluster, also one that has no API."""
-        member = self._context.member(request)
-        own = member.name == self._services.settings().node_name
+    @route("POST /v1/nodes/{node}/leave", Need.ADMIN)
+    async def dismiss(self, request: web.Request, member: ExistingNode) -> MemberShape:
+        """Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
+
+        200: The node has agreed to leave.
+        409: The node is not running, or does not answer."""
+        own = member.name == self._settings().node_name
         if not (own or (member.alive and "rpc_addr" in member.tags)):
             raise Problem(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
         try:
             await (self._cluster.leave() if own else self._cluster.dismiss(member))
         except ConnectionError as error:
             raise Problem(409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM") from error
-        self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
-        return answer(request, self._shape(member))
+        self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
+        return self._shape(member)
 
-    @needs(Need.ADMIN)
-    async def leave(self, request: web.Request) -> web.Response:
-        """Leave the cluster, and return the remaining members."""
-        name = self._services.settings().node_name
-        self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
+    @route("POST /v1/leave", Need.ADMIN)
+    async def leave(self, request: web.Request) -> list[MemberShape]:
+        """Make this node leave the cluster and stop.
+
+        200: The node is leaving. These members remain."""
+        name = self._settings().node_name
+        self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
-        return answer(request, [self._shape(member) for member in self._cluster.members() if member.name != name])
+        return [self._shape(member) for member in self._cluster.members() if member.name != name]
 
 
 # ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.
 #
 # Keys are only sent in bodies, never in URLs, and are not logged. Even listing them requires a token with the scope
 # `write`.
-
-PATH: Final = "/v1/keyring"
 
 
 class KeyReportShape(msgspec.Struct, frozen=True):
@@ -255,41 +253,45 @@ class KeyReportShape(msgspec.Struct, frozen=True):
     """When removing: the servers whose etcd has yet to restart, and accepts the key until then."""
 
 
-class KeyringRoutes:
-    def __init__(self, context: Context) -> None:
-        self._cluster = context.services.cluster
-        self._catalog = context.services.catalog
-        self._auditor = context.services.catalog.auditor
+async def _read_key(request: web.Request) -> bytes:
+    text = (await json_object(request)).get("key")
+    if not (isinstance(text, str) and (key := parse_field("key", parse_key, text))):
+        raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
+    return key
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get(PATH, self.all),
-            web.post(f"{PATH}/install", self.install),
-            web.post(f"{PATH}/use", self.use),
-            web.post(f"{PATH}/remove", self.remove),
-        ]
 
-    @needs(Need.ADMIN)
-    async def all(self, request: web.Request) -> web.Response:
+_KEY_SCHEMA: Final = {**STRING, "description": "Base64 of 16, 24 or 32 bytes, as `dkron keygen` prints it."}
+_KeyBody = DeferredBody[Annotated[bytes, InBody(object_of("key", key=_KEY_SCHEMA), _read_key, required=True)]]
+_NO_KEYRING: Final = {409: Annotated[ProblemResponse, Doc("Gossip is not encrypted in this cluster.")]}
+
+
+class KeyringRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/keyring", Need.ADMIN, responses=_NO_KEYRING)
+    async def list_keys(self, request: web.Request) -> KeyReportShape:
+        """The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`."""
         keyring = self._keyring()
         self._note(request, Action.READ)
-        return answer(request, self._shape(await keyring.list_keys()))
+        return self._shape(await keyring.list_keys())
 
-    @needs(Need.ADMIN)
-    async def install(self, request: web.Request) -> web.Response:
-        return answer(request, self._shape(await self._change(request, self._keyring().install_key, Action.CREATED)))
+    @route("POST /v1/keyring/install", Need.ADMIN, responses=_NO_KEYRING)
+    async def install_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+        """Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the
+        request."""
+        return self._shape(await self._change(request, self._keyring().install_key, await read_key(), Action.CREATED))
 
-    @needs(Need.ADMIN)
-    async def use(self, request: web.Request) -> web.Response:
-        return answer(request, self._shape(await self._change(request, self._keyring().use_key, Action.USED)))
+    @route("POST /v1/keyring/use", Need.ADMIN, responses=_NO_KEYRING)
+    async def use_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+        """Make all nodes encrypt with an installed key. Unless `complete` is true, repeat the request."""
+        return self._shape(await self._change(request, self._keyring().use_key, await read_key(), Action.USED))
 
-    @needs(Need.ADMIN)
-    async def remove(self, request: web.Request) -> web.Response:
-        """The store may still have secrets that only this key opens."""
+    @route("POST /v1/keyring/remove", Need.ADMIN, responses=_NO_KEYRING)
+    async def remove_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
+        """Remove a key from all nodes. It must not be in use. Unless `complete` is true, repeat the request."""
         keyring = self._keyring()
+        # The store may still have secrets that only this key decrypts.
         await self._catalog.seal_again()
-        report = await self._change(request, keyring.remove_key, Action.DELETED)
-        return answer(request, self._shape(report, await self._cluster.await_lockout()))
+        report = await self._change(request, keyring.remove_key, await read_key(), Action.DELETED)
+        return self._shape(report, await self._cluster.await_lockout())
 
     def _keyring(self) -> Keyring:
         keyring = self._cluster.keyring()
@@ -298,15 +300,8 @@ class KeyringRoutes:
         return keyring
 
     async def _change(
-        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], action: Action
+        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], key: bytes, action: Action
     ) -> KeyReport:
-        text = (await json_object(request)).get("key")
-        try:
-            key = parse_key(text) if isinstance(text, str) else b""
-        except ValueError as error:
-            raise invalid(("key", str(error))) from None
-        if not key:
-            raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
         self._note(request, action)
         return await change(key)
 
@@ -353,38 +348,33 @@ class ClusterSettingsShape(msgspec.Struct, frozen=True):
     updated_by: str
 
 
-class SettingsRoutes:
-    def __init__(self, context: Context) -> None:
-        self._mirror = context.services.mirror
-        self._controls = context.services.catalog.controls
-        self._zones = context.services.catalog.zones
+class SettingsRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/settings", Need.VIEW_ALL)
+    async def settings(self, request: web.Request) -> ClusterSettingsShape:
+        """The settings of the whole cluster."""
+        return self._shape()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/settings", self.get), web.put("/v1/settings", self.put)]
+    @route("PUT /v1/settings", Need.ADMIN, errors=[503, 507])
+    async def put_settings(
+        self, request: web.Request, body: Annotated[JsonObject, InBody(WrittenSettings)]
+    ) -> ClusterSettingsShape:
+        """Replace the settings of the whole cluster. They apply to all executions that start from now on.
 
-    @needs(Need.VIEW_ALL)
-    async def get(self, request: web.Request) -> web.Response:
-        return answer(request, self._shape())
-
-    @needs(Need.ADMIN)
-    async def put(self, request: web.Request) -> web.Response:
-        """Replace the environment, for executions that are ordered from now on, and the time zone if one is given.
-        A request with only a time zone keeps the environment."""
-        body = await json_object(request)
+        env: The environment of every run. Variables of the job or the trigger override it.
+        timezone: The IANA name of the time zone of jobs that name none, from the next second on. Without it, the zone
+            stays. With it, `env` stays if it is left out.
+        200: The settings, as changed."""
         check_names(body, ("env", "timezone"))
         written = validated(WrittenSettings, body)
         env = written.env
         if named := [name for name, text in env.items() if secrets_in(text)]:
             raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
         if written.timezone:
-            try:
-                zone(written.timezone)
-            except ScheduleError as error:
-                raise SpecError([("timezone", str(error))]) from None
-            await self._zones.choose(written.timezone, by=by(request))
+            parse_field("timezone", zone, written.timezone)
+            await self._catalog.zones.choose(written.timezone, by=by(request))
         if not written.timezone or ("env" in body and env != self._shape().env):
-            await self._controls.put_settings(env, by=by(request))
-        return answer(request, self._shape())
+            await self._catalog.controls.put_settings(env, by=by(request))
+        return self._shape()
 
     def _shape(self) -> ClusterSettingsShape:
         stored, record = self._mirror.settings, self._mirror.zone

@@ -7,9 +7,11 @@ from typing import Literal
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context, Services
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.access import by
+from dkronpy.api.base.context import Services
+from dkronpy.api.base.parameters import PathText
+from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.cluster.replication.advice import ClusterView
 from dkronpy.cluster.replication.files import ReplicationError, Seat
@@ -51,21 +53,17 @@ class ClusterStoreShape(msgspec.Struct, frozen=True):
     """How often the cluster was recovered or restored."""
 
 
-class ServerRoutes:
-    def __init__(self, context: Context) -> None:
-        self._services = context.services
-        self._cluster = context.services.cluster
+class ServerRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/store", Need.VIEW_ALL)
+    async def store(self, request: web.Request) -> ClusterStoreShape:
+        """The kind of store, and the servers that keep an embedded one. Returns the store, as this server sees it."""
+        return store_shape(self._services)
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/store", self.store), web.delete("/v1/nodes/{node}", self.remove)]
+    @route("DELETE /v1/nodes/{node}", Need.ADMIN, errors=[409, 503])
+    async def remove_node(self, request: web.Request, name: PathText) -> None:
+        """Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
 
-    @needs(Need.VIEW_ALL)
-    async def store(self, request: web.Request) -> web.Response:
-        return answer(request, store_shape(self._services))
-
-    @needs(Need.ADMIN)
-    async def remove(self, request: web.Request) -> web.Response:
-        name = request.match_info["node"]
+        node: The node's name."""
         member = next((member for member in self._cluster.members() if member.name == name), None)
         if member is not None and member.status is MemberStatus.ALIVE:
             raise Problem(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
@@ -75,8 +73,7 @@ class ServerRoutes:
             await self._cluster.remove(name)
         except ReplicationError as error:
             raise Problem(409, str(error)) from error
-        self._services.catalog.auditor.note(by(request), Action.DELETED, ObjectKind.NODE, name)
-        return web.Response(status=204)
+        self._auditor.note(by(request), Action.DELETED, ObjectKind.NODE, name)
 
 
 def store_shape(services: Services) -> ClusterStoreShape:

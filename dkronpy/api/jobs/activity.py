@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from enum import StrEnum
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer, switch, time
-from dkronpy.api.base.responses import answer, invalid, no_job
+from dkronpy.api.base.describe import NEXT_CURSOR, schema_ref
+from dkronpy.api.base.parameters import JobName
+from dkronpy.api.base.query import Named, QueryBoolean, QueryText, QueryTime, choice, integer, matching_text
+from dkronpy.api.base.responses import JsonResponse, answer, no_job
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, one_of
 from dkronpy.api.jobs.job_values import with_job_values, writes_job
 from dkronpy.core.model.auth.activity import OF_JOBS, Action, AuditEntry, ObjectKind
@@ -25,11 +26,10 @@ from dkronpy.storage.history.contract import AuditQuery, Found
 
 # ---- GET /v1/activity: who did or tried what, newest first. Reads the store and the history.
 
-DEFAULT_LIMIT: Final = 100
 MAX_LIMIT: Final = 1000
 _PARTS: Final = 10
 """How many times `MAX_LIMIT` acts one request examines for a caller who sees only some."""
-_CURSOR: Final = re.compile(r"\d{20}-[0-9a-f]{6}", re.ASCII)
+_CURSOR: Final = matching_text("[0-9]{20}-[0-9a-f]{6}", "must be the X-Next-Cursor of an answer, unchanged")
 _READERS: Final[dict[str, Need]] = {
     ObjectKind.TOKEN: Need.ADMIN,
     ObjectKind.SESSION: Need.ADMIN,
@@ -79,46 +79,57 @@ class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
     """Whether values were too large, so that they are shortened or left out."""
 
 
-class ActivityRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._jobs = context.services.catalog.jobs
+class _AuditParameters(msgspec.Struct, kw_only=True):
+    limit: Annotated[int, integer(1, MAX_LIMIT)] = 100
+    job_values: QueryBoolean
+    """Audit events about jobs get their `changes`, too, as long as the job exists. This takes longer."""
+    since: QueryTime
+    until: QueryTime
+    cursor: Annotated[str, _CURSOR]
+    """The `X-Next-Cursor` of the page before."""
+    by: QueryText
+    """Only by this person or node."""
+    action: Annotated[str, choice([*map(str, Action)], schema_ref("Action"))]
+    kind: Annotated[str, choice([*map(str, ObjectKind)], schema_ref("ObjectKind"))]
+    name: QueryText
+    """Only about objects with this name. Runs, links, pings and backfills have that of their job."""
+    origin: Annotated[QueryText, Named("from")]
+    """Only from this address."""
+    allowed: QueryBoolean
+    """Only refusals (`false`), or everything else."""
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/activity", self.all)]
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        limit = integer(request, "limit", DEFAULT_LIMIT, least=1, most=MAX_LIMIT)
-        visibility, job_values = self._context.visibility(request), switch(request, "job_values")
-        acts, cursor = await self._page(self._query(request), visibility, limit)
-        if job_values:
+class ActivityRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/activity", Need.VIEW)
+    async def activity(
+        self, request: web.Request, query: _AuditParameters
+    ) -> Annotated[JsonResponse[list[AuditEntryShape]], NEXT_CURSOR]:
+        """Who did or tried what, when and from where, newest first.
+
+        `retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included.
+        Callers whose roles cover only some jobs get the acts on these."""
+        visibility = self._context.visibility(request)
+        acts, cursor = await self._page(self._query(query), visibility, query.limit)
+        if query.job_values:
             acts = await self._with_job_values(acts, visibility)
         shapes = [act_shape(id, act, values=sees_values(visibility, act)) for id, act in acts]
         return answer(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
 
     async def _with_job_values(self, acts: Sequence[Found], visibility: Visibility) -> list[Found]:
         names = {act.name for _, act in acts if writes_job(act)}
-        edits = {name: visibility.edits(await self._jobs.edits(name)) for name in names}
+        edits = {name: visibility.edits(await self._catalog.jobs.edits(name)) for name in names}
         return [(id, with_job_values(act, edits[act.name]) if writes_job(act) else act) for id, act in acts]
 
-    def _query(self, request: web.Request) -> AuditQuery:
-        """Raises Problem 400."""
-        since, until = time(request, "since", None), time(request, "until", None)
-        cursor = request.query.get("cursor", "")
-        if cursor and not _CURSOR.fullmatch(cursor):
-            raise invalid(("cursor", "must be the X-Next-Cursor of an answer, unchanged"))
-        ends = [end for end in (cursor, "" if until is None else first_id(until + 1)) if end]
-        name = request.query.get("name", "")
+    def _query(self, query: _AuditParameters) -> AuditQuery:
+        ends = [end for end in (query.cursor, "" if query.until is None else first_id(query.until + 1)) if end]
         return AuditQuery(
-            by=request.query.get("by", ""),
-            action=_choice(request, "action", Action),
-            kind=_choice(request, "kind", ObjectKind),
-            names=frozenset({name, job_name(self._mirror, name)} if name else ()),
-            origin=request.query.get("from", ""),
-            allowed=switch(request, "allowed"),
-            since="" if since is None else first_id(since),
+            by=query.by,
+            action=query.action,
+            kind=query.kind,
+            names=frozenset({query.name, job_name(self._mirror, query.name)} if query.name else ()),
+            origin=query.origin,
+            allowed=query.allowed,
+            since="" if query.since is None else first_id(query.since),
             before=min(ends, default=""),
         )
 
@@ -180,13 +191,6 @@ def act_shape(id: str, act: AuditEntry, *, values: bool = True) -> AuditEntrySha
     )
 
 
-def _choice(request: web.Request, name: str, choices: type[StrEnum]) -> str:
-    value = request.query.get(name, "")
-    if value and value not in tuple(choices):  # before Python 3.12, classes can't tell
-        raise invalid((name, f"must be one of {', '.join(choices)}, not {value[:40]!r}"))
-    return value
-
-
 # ---- GET /v1/jobs/{job}/changes: who changed a job's definition, when and how.
 
 
@@ -202,21 +206,15 @@ class ChangeShape(msgspec.Struct, frozen=True):
     """The definition after the change; null if the job was deleted."""
 
 
-class ChangeRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/jobs/{job}/changes", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return the changes, newest first. Those of a deleted job remain available until the leader deletes them."""
-        name = request.match_info["job"]
-        edits = self._context.visibility(request).edits(await self._context.services.catalog.jobs.edits(name))
+class ChangeRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/jobs/{job}/changes", Need.VIEW, errors=[503])
+    async def changes(self, request: web.Request, name: JobName) -> list[ChangeShape]:
+        """Who changed the job's definition, when and how, newest first. The changes of a deleted job remain available
+        until its history is deleted."""
+        edits = self._context.visibility(request).edits(await self._catalog.jobs.edits(name))
         if not edits:
             raise no_job(name)
-        return answer(request, changes(edits))
+        return changes(edits)
 
 
 def changes(edits: Sequence[Edit]) -> list[ChangeShape]:

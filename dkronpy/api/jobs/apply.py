@@ -7,18 +7,22 @@ from collections.abc import Callable, Container, Mapping, Sequence, Set
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final, Literal, NamedTuple
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, by, caller, forbidden, needs
+from dkronpy.api.base.access import Visibility, by, caller, forbidden
 from dkronpy.api.base.context import Context
+from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import decode, present, read_body
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.query import QueryFlag
+from dkronpy.api.base.requests import decode, read_body
 from dkronpy.api.base.responses import FieldError, encode, problem
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import JOB_FIELDS
 from dkronpy.api.jobs.placement import refusal_warnings
 from dkronpy.api.jobs.schedules import FireShape, next_fires
@@ -92,45 +96,55 @@ class _Plan:
     """Whether it is refused because of the caller's roles."""
 
 
-class ApplyRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._jobs = context.services.catalog.jobs
-        self._auditor = context.services.catalog.auditor
-        self._now = context.services.now
+async def read_bulk_json(request: web.Request) -> Any:
+    """Return the decoded body of a request that may have many jobs."""
+    return decode(await read_body(request, MAX_BODY))
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/apply", self.apply)]
 
-    @needs(Need.VIEW)
-    async def apply(self, request: web.Request) -> web.StreamResponse:
-        """Check all jobs, then write those that differ, parents before their dependents.
+BULK_SCHEMAS: Final[dict[str, JsonObject]] = {
+    "jobs": {"items": schema_ref("JobDefinition")},
+    "calendars": {"additionalProperties": {"type": "object"}},
+}
+"""Describes the fields that a request leaves untyped, because each job and calendar is validated by itself."""
+_ApplyBody = Annotated[ApplyRequest, InBody(read=read_bulk_json, required=True, strict=True, adjust=BULK_SCHEMAS)]
+_ApplyStream = Annotated[web.StreamResponse, MediaTypes({"application/json": array_of(schema_ref("Applied"))})]
 
-        The response has an object for each job. It is sent in parts while the jobs are written, so that clients and
-        proxies don't give up waiting."""
-        body = decode(await read_body(request.clone(client_max_size=MAX_BODY)))
-        if unknown := unknown_fields(ApplyRequest, body):
-            raise SpecError(unknown)
-        wanted = validated(ApplyRequest, body)
-        if not (wanted.dry_run or caller(request).access.allows(Need.EDIT)):
+
+class ApplyRoutes(ContextResource, tag="jobs"):
+    @route("POST /v1/apply", Need.VIEW)
+    async def apply(self, request: web.Request, body: _ApplyBody, preview: QueryFlag) -> _ApplyStream:
+        """Create or change many jobs, parents before their dependents. If one job is invalid, nothing is written.
+
+        Jobs that don't differ are not written. Unlike other routes, this one rejects unknown fields at every level. The
+        fields that `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows
+        reading.
+
+        preview: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
+        dry_run: Only return what would change.
+        calendars: With `dry_run`, calendars that you will create before the jobs, by name. As in `PUT
+            /v1/calendars/{calendar}`.
+        channels: With `dry_run`, names of channels that you will create before the jobs.
+        secrets: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+        200: What happened to each job. The server sends it while it writes the jobs."""
+        if not (body.dry_run or caller(request).access.allows(Need.EDIT)):
             raise forbidden(Need.EDIT)
-        need = Need.VIEW if wanted.dry_run else Need.EDIT
-        for name in wanted.secrets:
+        need = Need.VIEW if body.dry_run else Need.EDIT
+        for name in body.secrets:
             check_covered(request, name, need)
-        secrets = self._context.usable_secrets(request, need).union(wanted.secrets)
+        secrets = self._context.usable_secrets(request, need).union(body.secrets)
         visibility = self._context.visibility(request)
-        calendars = self._context.calendars.keys() | wanted.calendars.keys()
+        calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.surroundings_of(visibility).possible_channels(
-            {*self._context.channels, *wanted.channels}
+            {*self._context.channels, *body.channels}
         )
-        checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
+        checked, parts = await checked_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
         plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}
         # Other dry runs count, because commands begin with one and end if it fails.
-        if not (wanted.dry_run and present(request, "preview")):
+        if not (body.dry_run and preview):
             for name in (name for name, plan in plans.items() if plan.forbidden):
                 self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
-        exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
+        exclusions = await with_calendars(self._context, body.calendars) if body.dry_run else None
+        # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
         before, failure = b"[", ""
@@ -171,7 +185,7 @@ class ApplyRoutes:
 
     async def _put(self, plan: _Plan, who: str) -> None:
         try:
-            await self._jobs.put(plan.job, by=who, expect=0 if plan.held is None else plan.held.revision)
+            await self._catalog.jobs.put(plan.job, by=who, expect=0 if plan.held is None else plan.held.revision)
         except EditConflict:
             plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
         except (JobError, StoreError) as error:

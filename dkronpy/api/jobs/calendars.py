@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer, json_object
-from dkronpy.api.base.responses import FieldError, Problem, answer
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
+from dkronpy.api.base.parameters import Deferred, InBody, RecordName
+from dkronpy.api.base.responses import FieldError, JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp
-from dkronpy.api.jobs.schedules import DEFAULT_COUNT, MAX_COUNT
+from dkronpy.api.jobs.schedules import FireCount
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.calendar import Calendar, calendar_document
 from dkronpy.core.model.unknown_fields import unknown_fields
@@ -26,6 +27,9 @@ from dkronpy.core.values.fields import SpecError, check_name, validated
 
 _ANSWERED: Final = frozenset(("name", "holiday_days", "events", "warnings"))
 """The fields that only answers have. Clients may send them back."""
+CalendarDocument = Annotated[JsonObject, named_schema("Calendar")]
+ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
+_CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
 
 
 class ExcludedTimeShape(msgspec.Struct, frozen=True):
@@ -63,74 +67,65 @@ class CalendarReviewShape(msgspec.Struct, frozen=True):
     """Why the calendar may exclude less than you expect."""
 
 
-class CalendarRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
+class CalendarRoutes(ContextResource, tag="schedules"):
+    @route("GET /v1/calendars", Need.SIGN_IN)
+    async def calendars(self, request: web.Request) -> list[CalendarDocument]:
+        """The calendars, by name."""
+        return [calendar_document(*item) for item in self._context.calendars.items()]
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/calendars", self.all),
-            web.get("/v1/calendars/{calendar}", self.get),
-            web.get("/v1/calendars/{calendar}/times", self.times),
-            web.post("/v1/calendar/preview", self.preview),
-            web.put("/v1/calendars/{calendar}", self.put),
-            web.delete("/v1/calendars/{calendar}", self.delete),
-        ]
+    @route("GET /v1/calendars/{calendar}", Need.SIGN_IN)
+    async def calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
+        """A calendar."""
+        return calendar_document(name, self._held(name))
 
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [calendar_document(*item) for item in self._context.calendars.items()])
+    @route("GET /v1/calendars/{calendar}/times", Need.SIGN_IN)
+    async def calendar_times(
+        self, request: web.Request, name: RecordName, count: Deferred[FireCount]
+    ) -> ExcludedTimesShape:
+        """The times of the coming year that a calendar excludes. Adjacent times are joined."""
+        calendar = self._held(name)
+        return await self._times(count(), lambda _: calendar)
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        return answer(request, calendar_document(*self._held(request)))
+    @route("POST /v1/calendar/preview", Need.SIGN_IN)
+    async def preview_calendar(self, request: web.Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesShape:
+        """The times of the coming year that any calendar excludes, without creating it."""
+        return await self._times(count, lambda now: _prepared(validated(Calendar, with_offsets(data)), now))
 
-    @needs(Need.SIGN_IN)
-    async def times(self, request: web.Request) -> web.Response:
-        """Return the times of the coming year that the calendar excludes."""
-        _, calendar = self._held(request)
-        return await self._times(request, lambda _: calendar)
-
-    @needs(Need.SIGN_IN)
-    async def preview(self, request: web.Request) -> web.Response:
-        """Return the same for any calendar, which is not stored."""
-        data = await json_object(request)
-        return await self._times(request, lambda now: _prepared(validated(Calendar, with_offsets(data)), now))
-
-    async def _times(self, request: web.Request, read: Callable[[int], Calendar]) -> web.Response:
-        count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
-        now = self._services.now()
+    async def _times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesShape:
+        now = self._now()
         # Large iCalendar files and public holidays take a while to read.
         timezone, times = await asyncio.to_thread(lambda: excluded_times(read(now), now, count))
         shapes = [ExcludedTimeShape(time.start, time.end, time.summary) for time in times]
-        return answer(request, ExcludedTimesShape(timezone, shapes))
+        return ExcludedTimesShape(timezone, shapes)
 
-    @needs(Need.EDIT_ALL)
-    async def put(self, request: web.Request) -> web.Response:
-        """Create or replace a calendar. The change applies to later fires."""
-        name = request.match_info["calendar"]
-        data = await json_object(request)
+    @route("PUT /v1/calendars/{calendar}", Need.EDIT_ALL, errors=[503, 507])
+    async def put_calendar(
+        self, request: web.Request, name: RecordName, data: _CalendarBody
+    ) -> JsonResponse[ChangedCalendarDocument]:
+        """Create or replace a calendar. The change applies to later fires.
+
+        200: The calendar, as changed.
+        201: The new calendar."""
         # Large iCalendar files and public holidays take a while to read.
         calendar, events, warnings = await asyncio.to_thread(self._checked, name, data)
         unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _ANSWERED)]
         review = CalendarReviewShape(events, unknown + warnings or UNSET)
         status = 200 if name in self._context.calendars else 201
-        await self._services.catalog.calendars.put(name, calendar, by=by(request))
+        await self._catalog.calendars.put(name, calendar, by=by(request))
         return answer(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
-    @needs(Need.EDIT_ALL)
-    async def delete(self, request: web.Request) -> web.Response:
-        name, calendar = self._held(request)
-        await self._services.catalog.calendars.put(name, None, by=by(request))
-        return answer(request, calendar_document(name, calendar))
+    @route("DELETE /v1/calendars/{calendar}", Need.EDIT_ALL, errors=[409, 503, 507])
+    async def delete_calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
+        """Delete a calendar that no job names. Returns the calendar as it was."""
+        calendar = self._held(name)
+        await self._catalog.calendars.put(name, None, by=by(request))
+        return calendar_document(name, calendar)
 
-    def _held(self, request: web.Request) -> tuple[str, Calendar]:
-        name = request.match_info["calendar"]
+    def _held(self, name: str) -> Calendar:
         calendar = self._context.calendars.get(name)
         if calendar is None:
             raise Problem(404, f"there is no calendar {name[:80]!r}")
-        return name, calendar
+        return calendar
 
     def _checked(
         self, name: str, data: dict[str, Any]
@@ -142,7 +137,7 @@ class CalendarRoutes:
             check_name(name)
         except ValueError as error:
             errors.append(("name", str(error)))
-        now = self._services.now()
+        now = self._now()
         try:
             calendar = _prepared(validated(Calendar, with_offsets(data)), now)
         except SpecError as error:

@@ -5,16 +5,18 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import switch
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.describe import STRING, array_of, enum_of
+from dkronpy.api.base.parameters import Deferred
+from dkronpy.api.base.query import InQuery, QueryEntries, QueryText, SwitchBoolean, choice, get_repeated
+from dkronpy.api.base.responses import invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job, JobStatus
 from dkronpy.storage.catalog.chains import blockers
@@ -60,74 +62,86 @@ def _prefix(name: str) -> str:
 
 _UNTRIGGERED: Final = "untriggered"
 _STATUSES: Final = {_UNTRIGGERED: JobStatus.UNTRIGGERED} | {str(status): status for status in JobStatus if status}
-_ENTRY: Final = re.compile(r"(tags|metadata)\[(.+)\]", re.DOTALL)
 _Test = Callable[[Job], bool]
 
 
-def selected(request: web.Request, context: Context) -> list[Versioned[Job]]:
-    """Return the jobs that the caller may see and that match all filters in the query, sorted by name. Raises Problem
-    400."""
-    jobs = context.jobs(request)
-    tests = [*_texts(request), *_states(request, context)]
-    if words := request.query.get("search", "").lower().split():
-        tests.append(lambda job: _has_all(context.job_json.text(job), words))
-    return [stored for stored in jobs if all(test(stored.value) for test in tests)] if tests else jobs
+class JobFilters(msgspec.Struct):
+    """The query parameters that select jobs."""
 
+    q: QueryText
+    """Part of the name or of the display name."""
+    search: QueryText
+    """Words that must all be in the name, display name, command or URL, owner, tags or metadata. Case does not
+    matter."""
+    status: Annotated[str, choice(_STATUSES, enum_of("", *_STATUSES))]
+    disabled: SwitchBoolean
+    shadow: SwitchBoolean
+    counterpart: SwitchBoolean
+    """Jobs that have a counterpart in their old scheduler; or all others."""
+    outage: SwitchBoolean
+    """Jobs that have failed, or did not run, and have not worked since; or all others."""
+    flapping: SwitchBoolean
+    """Jobs that keep failing and recovering, or all others."""
+    running: SwitchBoolean
+    """Jobs with a run in progress, or all others."""
+    waiting: SwitchBoolean
+    """Jobs with a run that waits for its turn or for a node, or all others."""
+    owner: QueryText
+    group: QueryText
+    """A concurrency group of the job."""
+    calendar: QueryText
+    """A calendar that the job names."""
+    tags: QueryEntries
+    metadata: QueryEntries
 
-def _texts(request: web.Request) -> list[_Test]:
-    """Return the tests of what users have written into the jobs."""
-    query = request.query
-    tests: list[_Test] = []
-    if part := query.get("q", "").lower():
-        tests.append(lambda job: part in job.name or part in job.displayname.lower())
-    if owner := query.get("owner", ""):
-        tests.append(lambda job: job.owner == owner)
-    if group := query.get("group", ""):
-        tests.append(lambda job: group in job.concurrency_groups)
-    if calendar := query.get("calendar", ""):
-        tests.append(lambda job: calendar in job.calendars)
-    for parameter, value in query.items():
-        if (entry := _ENTRY.fullmatch(parameter)) is not None:
-            tests.append(_has_entry(entry[1], entry[2], value))
-    return tests
+    def select(self, request: web.Request, context: Context) -> list[Versioned[Job]]:
+        """Return the jobs that the caller may see and that match all filters, sorted by name."""
+        jobs = context.jobs(request)
+        for test in (*self._definition_tests(), *self._state_tests(context)):
+            jobs = [stored for stored in jobs if test(stored.value)]
+        for word in self.search.lower().split():
+            jobs = [stored for stored in jobs if word in context.job_json.text(stored.value)]
+        return jobs
 
+    def _definition_tests(self) -> Iterator[_Test]:
+        if part := self.q.lower():
+            yield lambda job: part in job.name or part in job.displayname.lower()
+        if self.owner:
+            yield lambda job: job.owner == self.owner
+        if self.group:
+            yield lambda job: self.group in job.concurrency_groups
+        if self.calendar:
+            yield lambda job: self.calendar in job.calendars
+        if tags := set(self.tags):
+            yield lambda job: job.tags.items() >= tags
+        if metadata := set(self.metadata):
+            yield lambda job: job.metadata.items() >= metadata
+        if self.disabled is not None:
+            yield lambda job: job.disabled is self.disabled
+        if self.shadow is not None:
+            yield lambda job: job.shadow is self.shadow
 
-def _states(request: web.Request, context: Context) -> list[_Test]:
-    """Return the tests of how the jobs are doing."""
-    mirror = context.services.mirror
-    tests: list[_Test] = []
-    if text := request.query.get("status", ""):
-        if text not in _STATUSES:
-            raise invalid(("status", f"must be one of {', '.join(_STATUSES)}, not {text[:40]!r}"))
-        status = _STATUSES[text]
-        tests.append(lambda job: state_of(mirror, job.name).status is status)
-    if (disabled := switch(request, "disabled")) is not None:
-        tests.append(lambda job: job.disabled is disabled)
-    if (shadow := switch(request, "shadow")) is not None:
-        tests.append(lambda job: job.shadow is shadow)
-    tests += (test for hooks in context.hooks for test in hooks.job_filters(request))
-    if (outage := switch(request, "outage")) is not None:
-        tests.append(lambda job: (job.name in mirror.outages) is outage)
-    if (flapping := switch(request, "flapping")) is not None:
-        tests.append(lambda job: state_of(mirror, job.name).flaps is flapping)
-    for parameter, waits in (("running", False), ("waiting", True)):
-        if (wanted := switch(request, parameter)) is not None:
-            busy = {name for name in mirror.executions if any(run.waits is waits for run in open_runs(mirror, name))}
-            tests.append(lambda job, busy=busy, wanted=wanted: (job.name in busy) is wanted)
-    return tests
-
-
-def _has_all(text: str, words: list[str]) -> bool:
-    return all(word in text for word in words)
-
-
-def _has_entry(table: str, key: str, value: str) -> _Test:
-    if table == "tags":
-        return lambda job: job.tags.get(key) == value
-    return lambda job: job.metadata.get(key) == value
+    def _state_tests(self, context: Context) -> Iterator[_Test]:
+        mirror = context.services.mirror
+        if self.status:
+            yield lambda job: state_of(mirror, job.name).status is _STATUSES[self.status]
+        for hooks in context.hooks:
+            yield from hooks.job_filters(self.counterpart)
+        if self.outage is not None:
+            yield lambda job: (job.name in mirror.outages) is self.outage
+        if self.flapping is not None:
+            yield lambda job: state_of(mirror, job.name).flaps is self.flapping
+        if self.running is not None:
+            running = {name for name in mirror.executions if not all(run.waits for run in open_runs(mirror, name))}
+            yield lambda job: (job.name in running) is self.running
+        if self.waiting is not None:
+            waiting = {name for name in mirror.executions if any(run.waits for run in open_runs(mirror, name))}
+            yield lambda job: (job.name in waiting) is self.waiting
 
 
 # ---- GET /v1/folders: by what jobs can be sorted, with the number of jobs in each folder.
+
+_Groupings = Annotated[Sequence[str], InQuery(array_of(STRING, minItems=1), get=get_repeated)]
 
 
 class FolderShape(msgspec.Struct, frozen=True, gc=False):
@@ -143,30 +157,26 @@ class FolderShape(msgspec.Struct, frozen=True, gc=False):
     """How many others wait for a broken job."""
 
 
-class FolderRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
+class FolderRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/folders", Need.VIEW)
+    async def list_folders(
+        self, request: web.Request, filters: Deferred[JobFilters], by: _Groupings = ("name",)
+    ) -> dict[str, list[FolderShape]]:
+        """The folders into which jobs can be sorted, with the number of jobs in each. The filters of `/v1/jobs` apply.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/folders", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return the folders for each `by` in the query, sorted by name; the default is `name`. The filters of
-        `/v1/jobs` apply."""
-        sorters = {
-            by: folders_by(by, self._context.visibility(request).jobs) for by in request.query.getall("by", ("name",))
-        }
-        jobs = [stored.value for stored in selected(request, self._context)]
+        by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
+            `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
+        200: For each `by`, the folders sorted by name. The last one is "", for jobs that are in none."""
+        sorters = {grouping: folders_by(grouping, self._context.visibility(request).jobs) for grouping in by}
+        jobs = [stored.value for stored in filters().select(request, self._context)]
         mirror, sees = self._mirror, self._context.visibility(request).sees
         broken = [job for job in jobs if job.name in mirror.outages]
         blocked = [job for job in jobs if job.name not in mirror.outages and any(map(sees, blockers(mirror, job)))]
         folders: dict[str, list[FolderShape]] = {}
-        for by, sorter in sorters.items():
-            folders[by] = _folders(_counts(jobs, sorter), _counts(broken, sorter), _counts(blocked, sorter))
+        for grouping, sorter in sorters.items():
+            folders[grouping] = _folders(_counts(jobs, sorter), _counts(broken, sorter), _counts(blocked, sorter))
             await asyncio.sleep(0)  # lets other tasks get a turn
-        return answer(request, folders)
+        return folders
 
 
 def _counts(jobs: Iterable[Job], sorter: Folders) -> Counter[str]:

@@ -10,9 +10,9 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import Visibility, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.parameters import JobName
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import CheckResult, ParentRunShape, parent_runs
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.dependency import Dependency, Outcome, Require
@@ -61,42 +61,35 @@ class GraphShape(msgspec.Struct, frozen=True):
     jobs: list[GraphJobShape]
 
 
-class GraphRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/graph", self.all), web.get("/v1/jobs/{job}/graph", self.around)]
-
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return all jobs that have parents or dependents."""
+class GraphRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/graph", Need.VIEW)
+    async def get_graph(self, request: web.Request) -> GraphShape:
+        """All jobs that have parents or dependents, and which parents have already met their condition. Sorted by
+        name."""
         visibility = self._context.visibility(request)
         jobs = (
             name
             for name, stored in visibility.jobs.items()
             if stored.value.dependency is not None or self._children(name, visibility)
         )
-        return answer(request, self._graph(jobs, visibility))
+        return self._graph(jobs, visibility)
 
-    @needs(Need.VIEW)
-    async def around(self, request: web.Request) -> web.Response:
-        """Return the job with all its direct and indirect parents and dependents."""
-        name = request.match_info["job"]
+    @route("GET /v1/jobs/{job}/graph", Need.VIEW)
+    async def get_job_graph(self, request: web.Request, name: JobName) -> GraphShape:
+        """The job, and all its direct and indirect parents and dependents. Sorted by name."""
         self._context.job(name)
         visibility = self._context.visibility(request)
         jobs = visibility.jobs
         above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())
         below = _reached(name, lambda job: self._children(job, visibility))
-        return answer(request, self._graph((job for job in above | below if job in jobs), visibility))
+        return self._graph((job for job in above | below if job in jobs), visibility)
 
     def _children(self, name: str, visibility: Visibility) -> set[str]:
         """Return the job's dependents that the caller may see."""
         return self._mirror.dependents.get(name, set()) - visibility.hidden_relatives(name)
 
     def _graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
-        now = self._context.services.now()
+        now = self._now()
         return GraphShape([self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
     def _node(self, job: Job, now: int, visibility: Visibility) -> GraphJobShape:

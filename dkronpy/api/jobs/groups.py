@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object, present
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.describe import NULLABLE_STRING, STRING, JsonObject, object_of
+from dkronpy.api.base.parameters import NOTE_SCHEMA, InBody, InPath, parse_note, validate_count
+from dkronpy.api.base.query import TakeFlag
+from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid, parse_field
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Int64, RunId, Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.model.unknown_fields import check_names
-from dkronpy.core.values.fields import MAX_TEXT, check_group_name
+from dkronpy.core.values.fields import check_group_name
 from dkronpy.core.values.scalars import as_whole
 
 MAX_PLACES: Final = 100_000
 _UNDEFINED: Final = ConcurrencyGroup()
+_GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
+_MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_PLACES, "default": 1}
+_GroupBody = Annotated[JsonObject, InBody(object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA))]
 
 
 class GroupUseShape(msgspec.Struct, frozen=True):
@@ -56,57 +61,48 @@ class ConcurrencyGroupShape(msgspec.Struct, frozen=True):
     """How many runs wait for a place, including those of jobs that your roles don't show."""
 
 
-class GroupRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._groups = context.services.catalog.groups
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/groups", self.all),
-            web.get("/v1/groups/{group}", self.get),
-            web.put("/v1/groups/{group}", self.put),
-            web.delete("/v1/groups/{group}", self.delete),
-        ]
-
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
+class GroupRoutes(ContextResource, tag="groups"):
+    @route("GET /v1/groups", Need.SIGN_IN)
+    async def groups(self, request: web.Request) -> list[ConcurrencyGroupShape]:
+        """All concurrency groups that are defined or that jobs name. Sorted by name."""
         visibility, users = self._context.visibility(request), self._users()
-        return answer(request, [self._shape(name, visibility, *users) for name in sorted(self._names(visibility))])
+        return [self._shape(name, visibility, *users) for name in sorted(self._names(visibility))]
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        name, visibility = request.match_info["group"], self._context.visibility(request)
+    @route("GET /v1/groups/{group}", Need.SIGN_IN)
+    async def group(self, request: web.Request, name: _GroupName) -> ConcurrencyGroupShape:
+        """A concurrency group, the runs that hold its places, and those that wait."""
+        visibility = self._context.visibility(request)
         if name not in self._names(visibility):
             raise _unknown(name)
-        return answer(request, self._shape(name, visibility, *self._users()))
+        return self._shape(name, visibility, *self._users())
 
-    @needs(Need.EDIT_ALL)
-    async def put(self, request: web.Request) -> web.Response:
-        """Create or change a group: `{"max": 2, "description": "…"}`."""
-        name = request.match_info["group"]
-        body = await json_object(request)
+    @route("PUT /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
+    async def define_group(
+        self, request: web.Request, name: _GroupName, body: _GroupBody, take: TakeFlag
+    ) -> JsonResponse[ConcurrencyGroupShape]:
+        """Create or change a concurrency group. A higher limit takes effect at once. With a lower limit, runs keep the
+        places that they hold.
+
+        name: If given, the name in the path.
+        200: The group, as changed.
+        201: The new group."""
         check_names(body, ("max",))
-        try:
-            check_group_name(name)
-        except ValueError as error:
-            raise invalid(("name", str(error))) from None
+        parse_field("name", check_group_name, name)
         if body.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
-        places, description = _places(body), _description(body)
-        created = await self._groups.define(name, places, description, by=by(request), take=present(request, "take"))
+        places = validate_count("max", as_whole(body.get("max", 1)), MAX_PLACES)
+        description = parse_field("description", parse_note, body.get("description"))
+        created = await self._catalog.groups.define(name, places, description, by=by(request), take=take)
         shape = self._shape(name, self._context.visibility(request), *self._users())
         return answer(request, shape, status=201 if created else 200)
 
-    @needs(Need.EDIT_ALL)
-    async def delete(self, request: web.Request) -> web.Response:
-        """Delete a group's definition. If jobs still name the group, it allows one run."""
-        name = request.match_info["group"]
+    @route("DELETE /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
+    async def undefine_group(self, request: web.Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupShape:
+        """Delete a concurrency group. If jobs still name it, it allows one run. Returns the group as it was."""
         shape = self._shape(name, self._context.visibility(request), *self._users())
-        if not await self._groups.undefine(name, by=by(request), take=present(request, "take")):
+        if not await self._catalog.groups.undefine(name, by=by(request), take=take):
             raise _unknown(name)
-        return answer(request, shape)
+        return shape
 
     def _names(self, visibility: Visibility) -> set[str]:
         """Return the names of the groups that are defined for the caller's use, or that a visible job names."""
@@ -159,20 +155,6 @@ def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) ->
         for (job, run), execution in oldest_first
         if visibility.unlimited or job in visibility.jobs
     ]
-
-
-def _places(body: dict[str, Any]) -> int:
-    places = as_whole(body.get("max", 1))
-    if type(places) is not int or not 1 <= places <= MAX_PLACES:
-        raise invalid(("max", f"must be a whole number from 1 to {MAX_PLACES}"))
-    return places
-
-
-def _description(body: dict[str, Any]) -> str:
-    description = body.get("description") or ""
-    if not isinstance(description, str) or len(description) > MAX_TEXT:
-        raise invalid(("description", f"must be a string of at most {MAX_TEXT} characters"))
-    return description
 
 
 def _unknown(name: str) -> Problem:

@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, cast
+from typing import Annotated, Final, cast
 
 from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import array_of, schema_ref
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import decode, present, read_body
-from dkronpy.api.base.responses import Problem, answer, encode, invalid
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.query import TextFlag
+from dkronpy.api.base.requests import decode, read_body
+from dkronpy.api.base.responses import Problem, encode, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, names_shadow
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job, JobState
@@ -112,36 +115,35 @@ LEADER_WAIT: Final = 5.0
 """Seconds that the leader has to add the counters of existing jobs before the response is sent."""
 
 
-class RestoreRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._jobs = context.services.catalog.jobs
-        self._cluster = context.services.cluster
+class RestoreRoutes(ContextResource, tag="jobs"):
+    @route("POST /v1/restore", Need.ADMIN, errors=[409, 503, 507])
+    async def restore(self, request: web.Request, upload: _Upload, atomic: TextFlag, warnings: TextFlag) -> str:
+        """Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/restore", self.restore)]
+        If no job can be stored, the answer is an error.
 
-    @needs(Need.ADMIN)
-    async def restore(self, request: web.Request) -> web.Response:
-        """Store the valid jobs, and name the others. With `atomic`, or if none is valid, those are an error.
-
-        As in Dkron, the response is a JSON string that contains a JSON list."""
-        items = decode(await _file(request))
+        atomic: If one job can't be stored, store none, and answer with an error.
+        warnings: Answer `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail
+            for its owner.
+        upload: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form
+            (`multipart/form-data`).
+        200: A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`."""
+        items = decode(upload)
         if not isinstance(items, list):
             raise invalid(("", "a backup is a JSON list of jobs"))
         backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
-        if present(request, "atomic") or not backup.jobs:
+        if atomic or not backup.jobs:
             backup.require_all()
-        await backup.store(self._jobs, by=by(request), since={})
+        await backup.store(self._catalog.jobs, by=by(request), since={})
         if backup.refused:
             log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
         await self._counted(backup.counters)
-        provisions, warnings = self._context.provisions, present(request, "warnings")
+        provisions = self._context.provisions
         jobs = unhurried(backup.jobs.items())
         results = [_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
         results += [f"fail create {name}: {error}" for name, error in backup.refused]
-        return answer(request, encode(results).decode())
+        # As in Dkron, the response is a JSON string that contains a JSON list.
+        return encode(results).decode()
 
     async def _counted(self, counters: dict[str, JobState]) -> None:
         """Wait until the leader has added the counters to the jobs that had some, so that the next request shows
@@ -196,3 +198,6 @@ async def _whole(part: BodyPartReader) -> bytes:
         if len(read) > MAX_BODY:
             raise Problem(413, f"the backup is too large: at most {MAX_BODY} bytes are allowed")
     return bytes(read)
+
+
+_Upload = Annotated[bytes, InBody(array_of(schema_ref("JobDefinition")), _file, required=True)]

@@ -4,32 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from operator import itemgetter
-from typing import Any, Final
+from operator import attrgetter, itemgetter
+from typing import Annotated, Any, Final
 from urllib.parse import quote
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, caller, check_environment, needs, refuse, writable
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.idempotency import gone, once
+from dkronpy.api.base.access import by, caller, check_environment, refuse, writable
+from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
+from dkronpy.api.base.idempotency import gone
 from dkronpy.api.base.job_json import NEVER, unhurried
+from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
+from dkronpy.api.base.query import Named, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.requests import (
+    PRECONDITIONS,
     as_object,
     decode_as_go,
     etag,
     expected_revision,
-    integer,
     is_conditional,
-    json_object,
-    present,
     read_body,
 )
-from dkronpy.api.base.responses import FieldError, answer_bytes, encode, invalid
+from dkronpy.api.base.responses import CountedList, FieldError, JsonResponse, answer_bytes, encode, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import JOB_FIELDS, triggered
 from dkronpy.api.base.surroundings import Surroundings
-from dkronpy.api.jobs.folders import folders_by, selected
+from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings
 from dkronpy.api.jobs.validation import checked_job, merged, name_in, names_shadow, warnings_of
 from dkronpy.core.model.auth.roles import Need
@@ -50,77 +51,114 @@ from dkronpy.storage.catalog.writers.jobs import Written, parent_errors
 
 _ANSWERED: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 """The fields of answers, which clients may send back."""
+_DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
+_STATE_SORTS: Final = ("status", "success_count", "error_count", "last_success", "last_error")
+_SORTS: Final = ("id", "name", *_DEFINITION_SORTS, *_STATE_SORTS, "next")
+
+_BODY_DOC: Final = Doc(
+    "The schema describes the stored form of values. Other forms are accepted, too: numbers and booleans for strings, "
+    "strings for numbers, `5min` for `5m`, local times, and `executor_config.env` as an object or a list."
+)
+_WholeJob = Annotated[bytes, InBody(schema_ref("JobDefinition"), read_body, required=True), _BODY_DOC]
+_JobFields = Annotated[bytes, InBody(schema_ref("JobFields"), read_body, required=True), _BODY_DOC]
+_RunOnCreate = Annotated[TextFlag, Named("runoncreate"), Doc("Run the job as soon as it is stored.")]
+_EXTRA_FIELDS: Final = {"run": schema_ref("Run"), "warnings": schema_ref("Warnings")}
+_WRITTEN_DOC: Final = Doc("The stored job, with any warnings; with `runoncreate` also the group of its run.")
+_LOCATION: Final = HttpHeader("Location", required=True)
+_WrittenJob = Annotated[web.Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
+_TriggeredJob = Annotated[web.Response, extended_json("Job", "run", **_EXTRA_FIELDS), HttpHeader("Location")]
 
 
-class JobRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._jobs = context.services.catalog.jobs
-        self._job_json = context.job_json
-        self._now = context.services.now
+class _JobPage(msgspec.Struct, kw_only=True):
+    sort: Annotated[str, choice(_SORTS), Named("_sort")] = "name"
+    order: SortOrder = "ASC"
+    start: Annotated[int | None, integer(), Named("_start")]
+    """First job of the slice, counted from 0."""
+    end: Annotated[int | None, integer(), Named("_end")]
+    """The slice ends before this job."""
 
-    def routes(self) -> list[web.RouteDef]:
-        written = partial(once, self._context, again=self._written_again)
-        run = once(self._context, self.run, self._run_again)
-        return [
-            web.get("/v1/jobs/{job}", self.get),
-            web.get("/v1/jobs", self.all),
-            web.post("/v1/jobs", once(self._context, self.create, partial(self._written_again, status=201))),
-            web.patch("/v1/jobs", written(self.patch)),
-            web.put("/v1/jobs/{job}", written(self.replace)),
-            web.patch("/v1/jobs/{job}", written(self.patch)),
-            web.delete("/v1/jobs/{job}", self.delete),
-            web.post("/v1/jobs/{job}", run),
-            web.post("/v1/jobs/{job}/run", run),
-            web.post("/v1/jobs/{job}/toggle", written(self.toggle)),
-        ]
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        stored = self._context.job(request.match_info["job"])
+class JobRoutes(ContextResource, tag="jobs"):
+    def _run_again(self, request: web.Request, deed: Deed) -> web.Response:
+        return self._ran(request, self._job_of(request, deed), int(deed.id))
+
+    def _written_again(self, request: web.Request, deed: Deed, status: int = 200) -> web.Response:
+        written = Written(self._job_of(request, deed), deed.created, int(deed.id) if deed.id else None)
+        return self._written(request, written, status=201 if deed.created else status)
+
+    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
+        return self._written_again(request, deed, status=201)
+
+    @route("GET /v1/jobs/{job}", Need.VIEW)
+    async def get_job(self, request: web.Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
+        """A job."""
         return answer_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
+    @route("GET /v1/jobs", Need.VIEW)
+    async def list_jobs(
+        self,
+        request: web.Request,
+        filters: Deferred[JobFilters],
+        by: OptionalText,
+        folder: OptionalText,
+        page: Deferred[_JobPage],
+    ) -> CountedList[JobDocument]:
+        """All jobs, or those that match all filters. `tags[KEY]=VALUE` and `metadata[KEY]=VALUE` are filters, too.
+
+        by: How jobs are sorted into folders: `name` (up to the first `-` or `_`, if several jobs share that), `owner`,
+            `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
+        folder: With `by`: only jobs in this folder. If empty, jobs that are in none."""
         visibility = self._context.visibility(request)
         if "?" not in request.raw_path:
             count = len(visibility.jobs)
-            return answer_bytes(request, await self._job_json.all(visibility), headers={"X-Total-Count": str(count)})
-        jobs = selected(request, self._context)
-        if "by" in request.query or "folder" in request.query:
-            folders = folders_by(request.query.get("by", ""), visibility.jobs)
-            folder = request.query.get("folder", "")
-            jobs = [stored for stored in jobs if folder in (folders(stored.value) or ("",))]
-        jobs = await self._sorted(request, jobs)
-        start = integer(request, "_start", 0)
-        end = integer(request, "_end", len(jobs))
-        body = await self._job_json.array(jobs[start:end], visibility)
+            return answer_bytes(
+                request, await self._context.job_json.all(visibility), headers={"X-Total-Count": str(count)}
+            )
+        jobs = filters().select(request, self._context)
+        if by is not None or folder is not None:
+            folders = folders_by(by or "", visibility.jobs)
+            jobs = [stored for stored in jobs if (folder or "") in (folders(stored.value) or ("",))]
+        body = await self._context.job_json.array(await self._sort_and_slice(jobs, page()), visibility)
         return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
-    @needs(Need.EDIT)
-    async def create(self, request: web.Request) -> web.Response:
-        data, notes = _job_in(await read_body(request))
-        return await self._put(request, data, notes, status=201)
+    @route("POST /v1/jobs", Need.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_created_again)
+    async def create_job(self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
+        """Create or replace a job. A replaced job keeps its counters and dependents.
 
-    @needs(Need.EDIT)
-    async def replace(self, request: web.Request) -> web.Response:
-        name = request.match_info["job"]
-        data, notes = _job_in((await read_body(request)) or b"{}")
+        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
+        in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
+        return await self._put(request, *_job_in(body), status=201, take=take, run=run)
+
+    @route("PATCH /v1/jobs", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again, documented=["take"])
+    async def patch_named_job(
+        self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
+    ) -> _WrittenJob:
+        """Merge the body into the job that it names (RFC 7396), or create the job.
+
+        201: The job is new."""
+        data, notes = _job_in(body or b"{}")
+        name = name_in(data)
+        if name is None or name not in self._context.visibility(request).jobs:
+            return await self._put(request, data, notes, status=201, take=take, run=run)
+        return await self._patch(request, name, data, notes, take=take)
+
+    @route("PUT /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    async def replace_job(
+        self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
+    ) -> _WrittenJob:
+        """Create or replace the job. The body must not contain another name.
+
+        201: The job is new."""
+        data, notes = _job_in(body or b"{}")
         _same_name(data, name)
-        return await self._put(request, {**data, "name": name}, notes, status=200)
+        return await self._put(request, {**data, "name": name}, notes, status=200, take=take, run=run)
 
-    @needs(Need.EDIT)
-    async def patch(self, request: web.Request) -> web.Response:
-        """Merge the body into a job (RFC 7396). If the path has no name, the body names the job, which is created if it
-        does not exist."""
-        data, notes = _job_in((await read_body(request)) or b"{}")
-        name = request.match_info.get("job")
-        if name is None:
-            named = name_in(data)
-            if named is None or named not in self._context.visibility(request).jobs:
-                return await self._put(request, data, notes, status=201)
-            name = named
+    @route("PATCH /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    async def patch_job(self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
+        """Merge the body into the job (RFC 7396). null resets a field to its default."""
+        return await self._patch(request, name, *_job_in(body or b"{}"), take=take)
+
+    async def _patch(self, request: web.Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
         _same_name(data, name)
         expect = expected_revision(request, self._context.job(name).revision)
         amended = Notes()
@@ -129,33 +167,44 @@ class JobRoutes:
             job, amended[:] = self._checked(request, self._context.surroundings(request), merged(old, data), old)
             return job
 
-        written = await self._jobs.change(name, change, by=by(request), expect=expect, take=present(request, "take"))
+        written = await self._catalog.jobs.change(name, change, by=by(request), expect=expect, take=take)
         return self._written(request, written, status=200, warnings=_warnings(written, data, notes + amended))
 
-    @needs(Need.EDIT)
-    async def delete(self, request: web.Request) -> web.Response:
-        stored = self._context.job(name := request.match_info["job"])
+    @route("DELETE /v1/jobs/{job}", Need.EDIT, errors=[409, 503, 507], headers=PRECONDITIONS)
+    async def delete_job(self, request: web.Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
+        """Delete a job without dependents. Its runs in flight continue. When they have ended, its history is deleted.
+        Returns the deleted job."""
+        stored = self._context.job(name)
         body = self._context.job_body(request, stored)
         expect = expected_revision(request, stored.revision)
         sees = self._context.visibility(request).sees
-        await self._jobs.delete(name, by=by(request), expect=expect, take=present(request, "take"), sees=sees)
+        await self._catalog.jobs.delete(name, by=by(request), expect=expect, take=take, sees=sees)
         return answer_bytes(request, body)
 
-    @needs(Need.EDIT)
-    async def toggle(self, request: web.Request) -> web.Response:
-        name = request.match_info["job"]
+    @route("POST /v1/jobs/{job}/toggle", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    async def toggle_job(self, request: web.Request, name: JobName) -> _WrittenJob:
+        """Disable an enabled job, or enable a disabled one."""
         expect = expected_revision(request, self._context.job(name).revision)
-        written = await self._jobs.change(
+        written = await self._catalog.jobs.change(
             name, lambda job: writable(request, job, _toggled(job)), by=by(request), expect=expect
         )
         return self._written(request, written, status=200)
 
-    @needs(Need.RUN)
-    async def run(self, request: web.Request) -> web.Response:
-        """Store a trigger and return at once. The body may contain the time, parameters and environment of the run."""
-        name = request.match_info["job"]
-        stored = self._context.job(name)
-        data = await json_object(request)
+    @route("POST /v1/jobs/{job}", Need.RUN, replay=_run_again, operation_id="runJobShort")
+    @route("POST /v1/jobs/{job}/run", Need.RUN, replay=_run_again)
+    async def run_job(
+        self, request: web.Request, stored: ExistingJob, data: Annotated[JsonObject, InBody(TriggerSpec)]
+    ) -> _TriggeredJob:
+        """Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
+
+        at: When to run; default: now. Pauses, exclusions, `disabled` and `catchup` affect a run at a later time like a
+            fire of the schedule.
+        type: Free text, such as `deploy`.
+        parameters: Values of the job's parameters, as strings or as JSON values of their types.
+        env: Added to the run's environment; at most 64,000 bytes.
+        200: The job, and the group of the run. The trigger is stored, so the run starts as soon as there is a
+            leader."""
+        name = stored.value.name
         spec = parse_trigger(with_offsets({**data, "timezone": stored.value.timezone}))
         who, usable = by(request), self._context.usable_secrets(request)
 
@@ -163,7 +212,7 @@ class JobRoutes:
             check_environment(request, job, spec.env)
             return to_trigger(spec, job.parameters, now=now, by=who, usable=usable)
 
-        group = await self._context.services.catalog.requests.trigger(name, trigger)
+        group = await self._catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
         return self._ran(request, self._mirror.jobs.get(name, stored), group, unknown_fields(TriggerSpec, data))
 
@@ -173,13 +222,6 @@ class JobRoutes:
         body = _with_warnings(_with_run(self._context.job_body(request, stored), group), warnings)
         return answer_bytes(request, body, headers={"Location": request.path})
 
-    def _run_again(self, request: web.Request, deed: Deed) -> web.Response:
-        return self._ran(request, self._job_of(request, deed), int(deed.id))
-
-    def _written_again(self, request: web.Request, deed: Deed, status: int = 200) -> web.Response:
-        written = Written(self._job_of(request, deed), deed.created, int(deed.id) if deed.id else None)
-        return self._written(request, written, status=201 if deed.created else status)
-
     def _job_of(self, request: web.Request, deed: Deed) -> Versioned[Job]:
         """Raises Problem 410."""
         stored = self._context.visibility(request).jobs.get(deed.job)
@@ -187,7 +229,9 @@ class JobRoutes:
             raise gone(f"job {deed.job!r}")
         return stored
 
-    async def _put(self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int) -> web.Response:
+    async def _put(
+        self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int, take: bool, run: bool
+    ) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
         visibility = self._context.visibility(request)
         surroundings = self._context.surroundings_of(visibility)
@@ -197,11 +241,9 @@ class JobRoutes:
         if stand_ins(data):
             data = await self._with_hidden(request, data)
         job, amended = self._checked(request, surroundings, data, old)
-        run = "?" in request.raw_path and present(request, "runoncreate")
         if run:
             given(job.parameters, {}, {})
-        take = "?" in request.raw_path and present(request, "take")
-        written = await self._jobs.put(
+        written = await self._catalog.jobs.put(
             job,
             by=by(request),
             expect=expect,
@@ -220,7 +262,7 @@ class JobRoutes:
             name = check_name(name_in(data) or "")
         except ValueError:  # the check of the job says so
             return data
-        for edit in reversed(await self._jobs.edits(name)):
+        for edit in reversed(await self._catalog.jobs.edits(name)):
             if edit.job is not None and caller(request).access.allows(Need.EDIT, name, edit.job):
                 data = with_hidden(data, edit.job)
         return data
@@ -238,7 +280,7 @@ class JobRoutes:
             channels=surroundings.possible_channels(self._context.channels),
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
-            members=self._context.services.cluster.members,
+            members=self._cluster.members,
         )
         try:
             job, notes = checked(data), Notes()
@@ -259,42 +301,27 @@ class JobRoutes:
         body = self._context.job_body(request, stored)
         if written.group is not None:
             body = _with_run(body, written.group)
-        body = _with_warnings(body, [*warnings, *refusal_warnings(self._context.services)(stored.value)])
+        body = _with_warnings(body, [*warnings, *refusal_warnings(self._services)(stored.value)])
         name = stored.value.name
         headers = {"Location": f"/v1/jobs/{name if name.isascii() else quote(name)}", "ETag": etag(stored.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 
-    async def _sorted(self, request: web.Request, found: list[Versioned[Job]]) -> list[Versioned[Job]]:
-        sort = request.query.get("_sort", "") or "name"
-        order = request.query.get("_order", "").upper() or "ASC"
-        key = self._sort_keys().get(sort)
-        if key is None:
-            raise invalid(("_sort", f"must be one of {', '.join(self._sort_keys())}, not {sort[:40]!r}"))
-        if order not in ("ASC", "DESC"):
-            raise invalid(("_order", f"must be ASC or DESC, not {order[:40]!r}"))
-        if sort in ("id", "name"):
-            return found if order == "ASC" else found[::-1]
-        keys = [key(stored) async for stored in unhurried(found)]
-        pairs = sorted(zip(keys, found, strict=True), key=itemgetter(0), reverse=order == "DESC")
-        return [stored for _, stored in pairs]
+    async def _sort_and_slice(self, jobs: list[Versioned[Job]], page: _JobPage) -> list[Versioned[Job]]:
+        """Return the requested page of `jobs`, which are sorted by name."""
+        if page.sort in ("id", "name"):
+            return (jobs if page.order == "ASC" else jobs[::-1])[page.start : page.end]
+        key = self._sort_key(page.sort)
+        pairs = [(key(stored), stored) async for stored in unhurried(jobs)]
+        pairs.sort(key=itemgetter(0), reverse=page.order == "DESC")
+        return [stored for _, stored in pairs[page.start : page.end]]
 
-    def _sort_keys(self) -> dict[str, Callable[[Versioned[Job]], Any]]:
-        return {
-            "id": lambda stored: stored.value.name,
-            "name": lambda stored: stored.value.name,
-            "displayname": lambda stored: stored.value.displayname,
-            "schedule": lambda stored: stored.value.schedule,
-            "timezone": lambda stored: stored.value.timezone,
-            "owner": lambda stored: stored.value.owner,
-            "executor": lambda stored: stored.value.executor,
-            "disabled": lambda stored: stored.value.disabled,
-            "status": lambda stored: state_of(self._mirror, stored.value.name).status,
-            "success_count": lambda stored: state_of(self._mirror, stored.value.name).success_count,
-            "error_count": lambda stored: state_of(self._mirror, stored.value.name).error_count,
-            "last_success": lambda stored: state_of(self._mirror, stored.value.name).last_success or 0,
-            "last_error": lambda stored: state_of(self._mirror, stored.value.name).last_error or 0,
-            "next": lambda stored: self._job_json.next(stored) or NEVER,
-        }
+    def _sort_key(self, field: str) -> Callable[[Versioned[Job]], Any]:
+        if field in _DEFINITION_SORTS:
+            return attrgetter(f"value.{field}")
+        if field in _STATE_SORTS:
+            lowest = "" if field == "status" else 0
+            return lambda stored: getattr(state_of(self._mirror, stored.value.name), field) or lowest
+        return lambda stored: self._context.job_json.next(stored) or NEVER
 
 
 def _toggled(job: Job) -> Job:

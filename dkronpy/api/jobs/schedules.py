@@ -13,12 +13,13 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.base.access import Visibility, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject
 from dkronpy.api.base.job_json import JobJson
-from dkronpy.api.base.requests import integer, json_object, switch
-from dkronpy.api.base.requests import time as time_in
-from dkronpy.api.base.responses import FieldError, answer, invalid
+from dkronpy.api.base.parameters import ExistingJob, InBody, validate_count
+from dkronpy.api.base.query import FalseByDefault, QueryTime, integer, with_default
+from dkronpy.api.base.responses import FieldError, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, one_of
 from dkronpy.api.jobs.graph import follows
 from dkronpy.api.jobs.validation import timing
@@ -45,6 +46,12 @@ from dkronpy.storage.catalog.mirror import Mirror
 DEFAULT_COUNT: Final = 5
 MAX_COUNT: Final = 1000
 _CLOCK_CHANGED: Final = "clock_changed"
+FireCount = Annotated[int, with_default(integer(1, MAX_COUNT), DEFAULT_COUNT)]
+_PREVIEW_EXTRAS: Final[dict[str, JsonObject]] = {
+    "name": NULLABLE_STRING,
+    "count": integer(1, MAX_COUNT).schema | {"nullable": True, "default": DEFAULT_COUNT},
+}
+_PreviewBody = Annotated[JsonObject, InBody(Job, required=True, only=TIMING, adjust=_PREVIEW_EXTRAS)]
 
 
 class FireShape(msgspec.Struct, frozen=True, gc=False):
@@ -77,33 +84,24 @@ class _PreviewName(Document, frozen=True, gc=False):
     name: Text = ""
 
 
-class ScheduleRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._now = context.services.now
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/jobs/{job}/next", self.next),
-            web.post("/v1/schedule/preview", self.preview),
-        ]
-
-    @needs(Need.VIEW)
-    async def next(self, request: web.Request) -> web.Response:
-        job = self._context.job(request.match_info["job"]).value
-        count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
+class ScheduleRoutes(ContextResource, tag="schedules"):
+    @route("GET /v1/jobs/{job}/next", Need.VIEW)
+    async def next_fires(self, request: web.Request, stored: ExistingJob, count: FireCount) -> FiresShape:
+        """The job's next fires. A disabled, expired or dependent job has none."""
+        job = stored.value
         if job.dependency is not None:
-            return answer(request, FiresShape(description(job), UNSET, []))
-        early = early_fires(state_of(self._context.services.mirror, job.name))
-        return answer(request, self._fires(job, count, early))
+            return FiresShape(description(job), UNSET, [])
+        early = early_fires(state_of(self._mirror, job.name))
+        return self._fires(job, count, early)
 
-    @needs(Need.SIGN_IN)
-    async def preview(self, request: web.Request) -> web.Response:
-        body = await json_object(request)
+    @route("POST /v1/schedule/preview", Need.SIGN_IN)
+    async def preview_schedule(self, request: web.Request, body: _PreviewBody) -> FiresShape:
+        """The next fires of any schedule, without creating a job.
+
+        body: The fields of a job that say when it fires.
+        name: The job's name, from which `H`, `R` and `~` are drawn."""
         count = body.pop("count", None)
-        count = DEFAULT_COUNT if count is None else count
-        if type(count) is not int or not 1 <= count <= MAX_COUNT:
-            raise invalid(("count", f"must be a whole number from 1 to {MAX_COUNT}"))
+        count = DEFAULT_COUNT if count is None else validate_count("count", count, MAX_COUNT)
         timing = {field: body[field] for field in TIMING if field in body}
         name = validated(_PreviewName, body).name
         job = msgspec.structs.replace(validated(Job, with_offsets({**timing, "name": "preview"})), name=name)
@@ -111,7 +109,7 @@ class ScheduleRoutes:
             raise invalid(("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *"))
         fires = self._fires(job, count)
         warnings = [FieldError(*mistake) for mistake in schedule_mistakes(job)]
-        return answer(request, msgspec.structs.replace(fires, warnings=warnings or UNSET))
+        return msgspec.structs.replace(fires, warnings=warnings or UNSET)
 
     def _fires(self, job: Job, count: int, early: Sequence[int] = ()) -> FiresShape:
         """Return the job's schedule in words, the time zone of its (first) schedule and the next fires. Raises Problem
@@ -252,18 +250,22 @@ class HeatmapShape(msgspec.Struct, frozen=True):
     """Up to 1000 jobs, those with most fires first."""
 
 
-class HeatmapRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
+class HeatmapRoutes(ContextResource, tag="schedules"):
+    @route("GET /v1/schedule/heatmap", Need.VIEW)
+    async def heatmap(
+        self,
+        request: web.Request,
+        *,
+        minutes: Annotated[int, integer(1, MAX_MINUTES)] = 60,
+        start: QueryTime,
+        jobs: FalseByDefault,
+    ) -> HeatmapShape:
+        """The number of fires in each minute, in total, by node tag and by job.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/schedule/heatmap", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        minutes = integer(request, "minutes", 60, least=1, most=MAX_MINUTES)
-        now = self._context.services.now()
-        start = time_in(request, "start", None) or now
+        start: The first minute. Default: the current one.
+        jobs: Whether to name the jobs.
+        200: The number of fires per minute, without excluded ones."""
+        start = start or self._now()
         start -= start % MINUTE
         heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadShape] = []
@@ -275,10 +277,10 @@ class HeatmapRoutes:
             if time.monotonic() > turn:
                 await asyncio.sleep(0)
                 turn = time.monotonic() + _TURN
-        if switch(request, "jobs"):
+        if jobs:
             busiest = heapq.nsmallest(MAX_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
             heat = msgspec.structs.replace(heat, jobs=busiest)
-        return answer(request, heat)
+        return heat
 
     def _add(self, heat: HeatmapShape, job: Job, start: int, end: int) -> JobLoadShape | None:
         """Count the job's fires in [start, end), and return them if there are any."""
@@ -305,16 +307,12 @@ class HeatmapRoutes:
 # ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
 
 
-class ZoneRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
+class ZoneRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/zones", Need.VIEW)
+    async def list_zones(self, request: web.Request) -> dict[str, str]:
+        """The time zones of all jobs that have one of their own.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/zones", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return the time zone of each job that has one of its own. All others have the cluster's."""
+        200: IANA names, by job."""
         jobs = self._context.visibility(request).jobs
         zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
-        return answer(request, zones)
+        return zones

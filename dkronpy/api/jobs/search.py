@@ -4,33 +4,33 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Sequence
-from typing import Final
+from typing import Annotated, Final
 
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer
-from dkronpy.api.base.responses import answer_bytes
-from dkronpy.api.jobs.folders import selected
+from dkronpy.api.base.describe import HttpHeader, JobDocument
+from dkronpy.api.base.query import integer
+from dkronpy.api.base.responses import JsonResponse, answer_bytes
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.jobs.folders import JobFilters
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
 
 MAX_LIMIT: Final = 100
+_MATCH_COUNT: Final = HttpHeader("X-Total-Count", "How many jobs have the words.", schema={"type": "integer"})
 
 
-class JobSearchRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
+class JobSearchRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/search", Need.VIEW, documented=("search", "limit"))
+    async def search_jobs(
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LIMIT)] = 10, filters: JobFilters
+    ) -> Annotated[JsonResponse[list[JobDocument]], _MATCH_COUNT]:
+        """The jobs that fit some words best.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/search", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        limit = integer(request, "limit", 10, least=1, most=MAX_LIMIT)
-        words = request.query.get("search", "").lower().split()
-        jobs = selected(request, self._context)
+        It finds the same jobs as `GET /v1/jobs?search=`. First come those whose name or display name is the text, then
+        those where it begins with it, then those where it has all the words."""
+        words = filters.search.lower().split()
+        jobs = filters.select(request, self._context)
         best = heapq.nsmallest(limit, jobs, key=lambda stored: _distance(stored.value, words))
         body = await self._context.job_json.array(best, self._context.visibility(request))
         return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})

@@ -10,16 +10,16 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 from pydantic import AfterValidator, Field
 
-from dkronpy.api.base.access import by, caller, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object, name_in_path
-from dkronpy.api.base.responses import FieldError, Problem, answer
+from dkronpy.api.base.access import by, caller
+from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
+from dkronpy.api.base.requests import IF_NONE_MATCH
+from dkronpy.api.base.responses import FieldError, JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.credentials import SecretRecord, no_secret
 from dkronpy.core.model.auth.roles import Need
-from dkronpy.core.model.unknown_fields import check_names
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Text, check_env_value, validated
+from dkronpy.core.values.fields import Text, check_env_value
 from dkronpy.runner.secret_values import SHORTEST
 
 LONGEST: Final = 20_000
@@ -30,7 +30,11 @@ class _Written(Document, frozen=True, gc=False):
     """What users write. None keeps what is stored."""
 
     value: Annotated[str, Field(min_length=1, max_length=LONGEST), AfterValidator(check_env_value)] | None = None
+    """A new secret needs it."""
     description: Text | None = None
+
+
+_SecretBody = DeferredBody[Annotated[_Written, InBody(no_synonyms=("value", "description"))]]
 
 
 class SecretShape(msgspec.Struct, frozen=True):
@@ -53,58 +57,48 @@ def check_covered(request: web.Request, name: str, need: Need) -> None:
         raise Problem(403, f"your roles cover no secret of the name {name!r}: {fix}")
 
 
-class SecretRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._secrets = context.services.catalog.secrets
-
-    def routes(self) -> list[web.RouteDef]:
+class SecretRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/secrets", Need.EDIT)
+    async def secrets(self, request: web.Request) -> list[SecretShape]:
+        """The secrets that your roles cover, by name, without their values."""
+        users = self._catalog.secrets.users()
+        usable = self._context.usable_secrets(request)
         return [
-            web.get("/v1/secrets", self.all),
-            web.put("/v1/secrets/{secret}", self.put),
-            web.delete("/v1/secrets/{secret}", self.delete),
+            self._shape(request, name, self._mirror.secrets[name].value, users.get(name, ())) for name in sorted(usable)
         ]
 
-    @needs(Need.EDIT)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return the secrets that the caller may use."""
-        users = self._secrets.users()
-        usable = self._context.usable_secrets(request)
-        return answer(
-            request,
-            [
-                self._shape(request, name, self._mirror.secrets[name].value, users.get(name, ()))
-                for name in sorted(usable)
-            ],
-        )
+    @route("PUT /v1/secrets/{secret}", Need.EDIT, errors=[503, 507], headers=[IF_NONE_MATCH])
+    async def put_secret(
+        self, request: web.Request, name: ValidRecordName, read_secret: _SecretBody
+    ) -> JsonResponse[SecretShape]:
+        """Create or change a secret.
 
-    @needs(Need.EDIT)
-    async def put(self, request: web.Request) -> web.Response:
-        """Create or change a secret."""
-        name = name_in_path(request, "secret")
+        Jobs name it as `{secret: NAME}` in their environment. The value is encrypted in the store and can't be read
+        back. It is used from the next run on. Omitted fields stay as they are.
+
+        200: The secret, as changed.
+        201: The new secret."""
         check_covered(request, name, Need.EDIT)
-        data = await json_object(request)
-        check_names(data, ("value", "description"))
-        written = validated(_Written, data)
+        written = await read_secret()
         create = request.headers.get("If-None-Match") == "*"
-        old, new = await self._secrets.put(name, written.value, written.description, by=by(request), create=create)
-        shape = self._shape(request, name, new, self._secrets.users().get(name, ()))
+        old, new = await self._catalog.secrets.put(
+            name, written.value, written.description, by=by(request), create=create
+        )
+        shape = self._shape(request, name, new, self._catalog.secrets.users().get(name, ()))
         if written.value is not None and len(written.value) < SHORTEST:
             what = f"has fewer than {SHORTEST} characters, so it is not masked in the output of jobs"
             shape = msgspec.structs.replace(shape, warnings=[FieldError("value", what)])
         return answer(request, shape, status=201 if old is None else 200)
 
-    @needs(Need.EDIT)
-    async def delete(self, request: web.Request) -> web.Response:
-        """Delete a secret that no job uses."""
-        name = request.match_info["secret"]
+    @route("DELETE /v1/secrets/{secret}", Need.EDIT, errors=[409, 503, 507])
+    async def delete_secret(self, request: web.Request, name: RecordName) -> SecretShape:
+        """Delete a secret that no job uses. Returns the secret as it was."""
         old = None
         if name in self._context.usable_secrets(request):
-            old = await self._secrets.delete(name, by=by(request), sees=self._context.visibility(request).sees)
+            old = await self._catalog.secrets.delete(name, by=by(request), sees=self._context.visibility(request).sees)
         if old is None:
             raise Problem(404, no_secret(name))
-        return answer(request, self._shape(request, name, old, ()))
+        return self._shape(request, name, old, ())
 
     def _shape(self, request: web.Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretShape:
         jobs = tuple(filter(self._context.visibility(request).sees, users))

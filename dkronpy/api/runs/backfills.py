@@ -11,11 +11,12 @@ import msgspec
 from aiohttp import web
 from pydantic import Field
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.idempotency import gone, once
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import HttpHeader, JsonObject
+from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.parameters import ExistingJob, InBody, JobName
+from dkronpy.api.base.responses import JsonResponse, Problem, answer, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
@@ -118,40 +119,49 @@ class BackfillChoiceShape(msgspec.Struct, frozen=True):
     """Null if there was nothing to run, or after a dry run."""
 
 
-class BackfillRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
+_FROM_IS_REQUIRED: Final[dict[str, JsonObject]] = {"": {"required": ["from"]}, "from": {"nullable": None}}
+_BackfillBody = Annotated[JsonObject, InBody(BackfillRequest, required=True, adjust=_FROM_IS_REQUIRED)]
+_CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceShape], HttpHeader("Location")]}
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/backfills", self.all),
-            web.get("/v1/jobs/{job}/backfill", self.get),
-            web.post("/v1/jobs/{job}/backfill", once(self._context, self.ask, self._asked_again)),
-            web.delete("/v1/jobs/{job}/backfill", self.cancel),
-        ]
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return the newest backfill of each job that has had one, the latest first."""
+class BackfillRoutes(ContextResource, tag="jobs"):
+    def _asked_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._mirror.backfills.get(deed.job)
+        if stored is None or str(stored.value.since) != deed.id:
+            raise gone("its backfill")
+        left_out = {LeftOut(reason): count for reason, count in deed.left_out.items()}
+        return self._asked(request, deed.job, stored.value, left_out)
+
+    @route("GET /v1/backfills", Need.VIEW)
+    async def backfills(self, request: web.Request) -> list[BackfillShape]:
+        """The newest backfill of each job that has had one, the latest first."""
         stored = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
-        return answer(request, [self._shape(*item) for item in backfills])
+        return [self._shape(*item) for item in backfills]
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        name = request.match_info["job"]
-        return answer(request, self._shape(name, self._held(name).value))
+    @route("GET /v1/jobs/{job}/backfill", Need.VIEW)
+    async def get_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
+        """The job's newest backfill and its progress."""
+        return self._shape(name, self._held(name).value)
 
-    @needs(Need.RUN)
-    async def ask(self, request: web.Request) -> web.Response:
-        """Select the fires and store the backfill. With `dry_run`, only return the fires."""
-        job = self._context.job(name := request.match_info["job"])
+    @route("POST /v1/jobs/{job}/backfill", Need.RUN, errors=[409], responses=_CREATED, replay=_asked_again)
+    async def ask_backfill(
+        self, request: web.Request, job: ExistingJob, data: _BackfillBody
+    ) -> JsonResponse[BackfillChoiceShape]:
+        """Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at
+        once.
+
+        from: The first fire may be at this time.
+        to: The last fire may be at this time; now, if it is not given.
+        policy: `missing`: fires that did not run. `failed`: also fires whose run did not succeed. `all`: all fires.
+        dry_run: Only return the fires that would run.
+        200: This was a dry run, or there is nothing to run.
+        201: The backfill has been created."""
+        name = job.value.name
         there, old = self._mirror.backfills.get(name), self._newest(job.value)
-        now = self._services.now()
-        spec, start, end = _parse({**await json_object(request), "timezone": job.value.timezone}, now)
+        now = self._now()
+        spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
         if job.value.dependency is not None:
             raise Problem(409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents")
@@ -177,30 +187,24 @@ class BackfillRoutes:
         if spec.dry_run or not choice.fires:
             return answer(request, BackfillChoiceShape([*map(rfc3339, choice.fires)], choice.left_out, None))
         left_out = {reason.value: count for reason, count in choice.left_out.items()}
-        if not await self._services.catalog.backfills.put(wanted, job, there, left_out):
+        if not await self._catalog.backfills.put(wanted, job, there, left_out):
             raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
         return self._asked(request, name, wanted, choice.left_out)
 
-    def _asked_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._mirror.backfills.get(deed.job)
-        if stored is None or str(stored.value.since) != deed.id:
-            raise gone("its backfill")
-        left_out = {LeftOut(reason): count for reason, count in deed.left_out.items()}
-        return self._asked(request, deed.job, stored.value, left_out)
-
-    def _asked(self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]) -> web.Response:
+    def _asked(
+        self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]
+    ) -> JsonResponse[BackfillChoiceShape]:
         chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._shape(name, backfill))
         return answer(request, chosen, status=201, headers={"Location": request.path})
 
-    @needs(Need.RUN)
-    async def cancel(self, request: web.Request) -> web.Response:
-        """Start no more fires. Runs in flight continue."""
-        name = request.match_info["job"]
+    @route("DELETE /v1/jobs/{job}/backfill", Need.RUN, errors=[409, 503, 507])
+    async def cancel_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
+        """Start no more fires of the job's backfill. Runs in flight continue."""
         stored = self._held(name)
         if progress_of(stored.value, state_of(self._mirror, name)).ended:
             raise Problem(409, f"the backfill of job {name!r} has already ended")
-        cancelled = await self._services.catalog.backfills.cancel(name, by=by(request))
-        return answer(request, self._shape(name, cancelled or stored.value))
+        cancelled = await self._catalog.backfills.cancel(name, by=by(request))
+        return self._shape(name, cancelled or stored.value)
 
     def _newest(self, job: Job) -> Versioned[Backfill] | None:
         """Return the job's newest backfill, but not one of a deleted job with the same name."""
@@ -220,7 +224,7 @@ class BackfillRoutes:
         their fires, so the history is read beyond `end`."""
         cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
         past = Past(
-            edits=await self._services.catalog.jobs.edits(job.name),
+            edits=await self._catalog.jobs.edits(job.name),
             executions=await self._executions(job.name, start, None if later else end + SECOND),
             backfilled=before,
             exclusions=self._context.exclusions,

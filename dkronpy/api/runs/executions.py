@@ -5,21 +5,40 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, by, needs
+from dkronpy.api.base.access import Visibility, by
 from dkronpy.api.base.context import Context
+from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader, JobDocument, JsonObject, schema_ref
 from dkronpy.api.base.execution_reader import ExecutionReader
-from dkronpy.api.base.requests import duration, etag, integer, present, tags, time
-from dkronpy.api.base.responses import Problem, answer, answer_bytes, invalid, no_execution
+from dkronpy.api.base.parameters import Deferred, ExistingJob, JobName, PathText
+from dkronpy.api.base.query import (
+    InQuery,
+    Named,
+    QueryEntries,
+    QueryFlag,
+    QueryText,
+    QueryTime,
+    SortOrder,
+    SwitchFlag,
+    choice,
+    comma_separated,
+    integer,
+    parse_choice,
+)
+from dkronpy.api.base.requests import etag
+from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer, answer_bytes, no_execution
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionShape, execution_shape, text_of, without_output
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DurationNs, parse_duration
 from dkronpy.storage.catalog.job_names import job_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import Query
@@ -69,7 +88,6 @@ MAX_OUTPUT: Final = 64 << 20
 """The most bytes of output in one list, of which each execution gets an equal share."""
 CLEAR_WAIT: Final = 5.0
 """How many seconds to wait for the leader to delete the executions before responding with 202."""
-DEFAULT_DAYS: Final = 30
 MAX_DAYS: Final = 365
 _STARTED: Final = frozenset((State.RUNNING, *ENDED))
 """The states of executions that their nodes have started, or tried to."""
@@ -100,59 +118,111 @@ class StatsShape(msgspec.Struct, frozen=True):
     stats: list[DayShape]
 
 
-class ExecutionRoutes:
+def _parse_exit_code(text: str) -> int:
+    if not (text.isascii() and text.removeprefix("-").isdigit() and len(text) < 10):
+        raise ValueError("must be a whole number, or several separated by commas")
+    return int(text)
+
+
+_OUTPUT_LIMIT_DOC: Final = Doc(
+    "Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a "
+    "`limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it."
+)
+OutputSizeLimit = Annotated[int | None, integer(), Named("output_size_limit"), _OUTPUT_LIMIT_DOC]
+LastLineFlag = Annotated[QueryFlag, Doc("Include the last line of each output as `last_line`.")]
+ExecutionId = Annotated[PathText, Doc("The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.")]
+MAX_RUN_ID: Final = 2**63 - 1
+RUN_NUMBER_SCHEMA: Final[JsonObject] = {"type": "integer", "format": "int64", "minimum": 1}
+_TOTAL: Final = HttpHeader("X-Total-Count", "The total number on all pages. Only in lists of a single job.")
+_ExecutionPage = Annotated[JsonResponse[list[ExecutionShape]], _TOTAL, NEXT_CURSOR]
+
+
+class _ExecutionFilters(msgspec.Struct, kw_only=True):
+    sort: Annotated[str, choice(_SORTS), Named("_sort")]
+    """Sorts the executions within each page."""
+    order: SortOrder = "DESC"
+    limit: Annotated[int, integer(1, MAX_LIMIT)] = DEFAULT_LIMIT
+    cursor: QueryText
+    """The `X-Next-Cursor` of the page before."""
+    output_limit: OutputSizeLimit
+    last_line: LastLineFlag = False
+    exit_code: Annotated[frozenset[int], comma_separated(integer(-99_999_999, 999_999_999).schema, _parse_exit_code)]
+    """One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
+    fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`."""
+    trigger: Annotated[frozenset[str], comma_separated(STRING, str)]
+    """One type of trigger or several, separated by commas."""
+    output: QueryText
+    """A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller
+    may see is searched."""
+    ignore_case: SwitchFlag
+    """Find `output` in upper and lower case, in any alphabet."""
+    late: Annotated[DurationNs | None, InQuery({**STRING, "example": "5m"}, partial(parse_duration, years=True))]
+    """Only first attempts of scheduled runs that started at least this long after they were due."""
+    tags: QueryEntries
+    """Only executions of jobs that have these tags, as in `tags[role]=web:1`."""
+    status: Annotated[frozenset[State], comma_separated(schema_ref("State"), partial(parse_choice, State))]
+    """One state or several, separated by commas."""
+    run_id: Annotated[int | None, integer(0, MAX_RUN_ID, schema_ref("RunId"))]
+    """Only the executions of this run."""
+    group: Deferred[Annotated[int | None, integer(0, MAX_RUN_ID, RUN_NUMBER_SCHEMA | {"maximum": MAX_RUN_ID})]]
+    """As `run_id`."""
+    node: QueryText
+    since: Deferred[QueryTime]
+    """Earliest group, as a time."""
+    until: Deferred[QueryTime]
+    """Latest group, as a time."""
+
+
+class ExecutionRoutes(ContextResource, tag="executions"):
     """The routes for executions, except for their output."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._executions = context.executions
+    @route("GET /v1/jobs/{job}/executions", Need.VIEW, errors=[503])
+    async def list_job_executions(
+        self, request: web.Request, stored: ExistingJob, filters: _ExecutionFilters, skipped: QueryFlag = False
+    ) -> _ExecutionPage:
+        """The job's executions, newest first.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/jobs/{job}/executions", self.of_job),
-            web.delete("/v1/jobs/{job}/executions", self.clear),
-            web.get("/v1/jobs/{job}/executions/{execution}", self.get),
-            web.post("/v1/jobs/{job}/executions/{execution}/kill", self.kill),
-            web.get("/v1/executions", self.of_all),
-            web.get("/v1/executions/{execution}", self.get_of_any_job),
-            web.get("/v1/busy", self.busy),
-            web.get("/v1/stats", self.stats),
-        ]
+        As in Dkron, these are the executions that run or have ended, and each has a `started_at`: one that failed
+        before its node reported a start has the time when it ended. With `skipped` or `status`, the list is that of
+        `/v1/executions?job=NAME`.
 
-    @needs(Need.VIEW)
-    async def of_job(self, request: web.Request) -> web.Response:
-        job = request.match_info["job"]
-        self._context.job(job)
-        return await self._list(request, job, started=not present(request, "skipped"))
+        skipped: Also lists fires that were skipped or missed, and runs that have not started yet (`queued`,
+            `dispatched`)."""
+        return await self._list(request, filters, stored.value.name, started=not skipped)
 
-    @needs(Need.VIEW)
-    async def of_all(self, request: web.Request) -> web.Response:
-        job = request.query.get("job")
-        return await self._list(request, job_name(self._mirror, job) if job else None)
+    @route("GET /v1/executions", Need.VIEW, errors=[404, 503])
+    async def list_executions(self, request: web.Request, job: QueryText, filters: _ExecutionFilters) -> _ExecutionPage:
+        """The executions of all jobs, or of the one that `job` names, newest first."""
+        return await self._list(request, filters, job_name(self._mirror, job) if job else None)
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        return await self._one(request, await self._found(request))
+    @route("GET /v1/jobs/{job}/executions/{execution}", Need.VIEW, errors=[503])
+    async def get_execution(
+        self, request: web.Request, name: JobName, id: ExecutionId, limit: Deferred[OutputSizeLimit]
+    ) -> ExecutionShape:
+        """An execution."""
+        return await self._one(request, await found_execution(self._context, name, id), limit())
 
-    @needs(Need.VIEW)
-    async def get_of_any_job(self, request: web.Request) -> web.Response:
-        text = request.match_info["execution"]
-        matches = await self._executions.find(text, jobs=self._context.visibility(request).names)
+    @route("GET /v1/executions/{execution}", Need.VIEW, errors=[503])
+    async def find_execution(
+        self, request: web.Request, id: ExecutionId, limit: Deferred[OutputSizeLimit]
+    ) -> ExecutionShape:
+        """The execution with this id, whatever its job.
+
+        409: Several jobs have an execution with this id. The error names them."""
+        matches = await self._context.executions.find(id, jobs=self._context.visibility(request).names)
         if not matches:
-            raise no_execution(text)
+            raise no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
-            raise Problem(409, f"several jobs have an execution {text[:200]!r}, so name the job: {', '.join(jobs)}")
-        return await self._one(request, matches[0])
+            raise Problem(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
+        return await self._one(request, matches[0], limit())
 
-    async def _one(self, request: web.Request, execution: Execution) -> web.Response:
-        tail = output_tail(request, 1)
-        (shape,) = await shapes_with_output(self._context, request, [execution], tail)
-        return answer(request, shape)
+    async def _one(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionShape:
+        (shape,) = await shapes_with_output(self._context, request, [execution], output_tail(limit, 1))
+        return shape
 
-    @needs(Need.VIEW)
-    async def busy(self, request: web.Request) -> web.Response:
-        """Return the running executions in the cluster, oldest first."""
+    @route("GET /v1/busy", Need.VIEW)
+    async def busy(self, request: web.Request) -> CountedList[ExecutionShape]:
+        """The running executions in the whole cluster, oldest first."""
         visibility = self._context.visibility(request)
         running = [
             run for run in self._mirror.in_flight() if run.state is not State.QUEUED and visibility.sees(run.job)
@@ -161,22 +231,26 @@ class ExecutionRoutes:
         shapes = [execution_shape(execution, None) for execution in running]
         return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
-    @needs(Need.RUN)
-    async def kill(self, request: web.Request) -> web.Response:
-        """Store a request to end the execution, and return the execution at once, as it is now."""
-        execution = await self._found(request)
+    @route("POST /v1/jobs/{job}/executions/{execution}/kill", Need.RUN, errors=[409, 503, 507])
+    async def kill_execution(self, request: web.Request, name: JobName, id: ExecutionId) -> ExecutionShape:
+        """End an execution by sending TERM to its whole process group, and KILL after its grace period. Returns the
+        execution. It may not have ended yet."""
+        execution = await found_execution(self._context, name, id)
         if execution.state.final:
             raise Problem(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
             raise Problem(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
-        await self._context.services.catalog.requests.kill(execution.key, by=by(request))
-        return answer(request, execution_shape(execution, None))
+        await self._catalog.requests.kill(execution.key, by=by(request))
+        return execution_shape(execution, None)
 
-    @needs(Need.EDIT)
-    async def clear(self, request: web.Request) -> web.Response:
-        """Delete the finished executions and reset the counters. Returns 202 if the leader has not done so yet."""
-        stored = self._context.job(name := request.match_info["job"])
-        await self._context.services.catalog.requests.clear(name, by=by(request))
+    @route("DELETE /v1/jobs/{job}/executions", Need.EDIT, errors=[503, 507])
+    async def clear_executions(self, request: web.Request, name: JobName) -> Annotated[JsonResponse[JobDocument], ETAG]:
+        """Delete the job's finished executions and set its counters to zero.
+
+        200: The executions have been deleted. Returns the job.
+        202: The leader will delete them later. Returns the current job."""
+        stored = self._context.job(name)
+        await self._catalog.requests.clear(name, by=by(request))
         status = 200
         try:
             async with asyncio.timeout(CLEAR_WAIT):
@@ -187,91 +261,87 @@ class ExecutionRoutes:
         body = self._context.job_body(request, stored)
         return answer_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
 
-    @needs(Need.VIEW)
-    async def stats(self, request: web.Request) -> web.Response:
-        """Return the number of successes and failures on each of the last days (UTC), oldest first."""
-        days = integer(request, "days", DEFAULT_DAYS, least=1, most=MAX_DAYS)
-        today = rfc3339(self._context.services.now())[:10]
-        jobs = self._context.visibility(request).names
-        counts = await self._context.services.history.stats(days, today=today, jobs=jobs)
-        return answer(request, StatsShape([DayShape(day.date, day.success, day.failed) for day in counts]))
+    @route("GET /v1/stats", Need.VIEW, errors=[503])
+    async def stats(self, request: web.Request, days: Annotated[int, integer(1, MAX_DAYS)] = 30) -> StatsShape:
+        """The number of successes and failures on each of the last days (UTC), oldest first.
 
-    async def _list(self, request: web.Request, job: str | None, *, started: bool = False) -> web.Response:
-        """`started`: list what Dkron would, unless the request names states: only executions, each with a start."""
-        sort = _SORTS.get(request.query.get("_sort") or "id")
-        if sort is None:
-            raise invalid(("_sort", f"must be one of {', '.join(_SORTS)}"))
-        order = (request.query.get("_order") or "DESC").upper()
-        if order not in ("ASC", "DESC"):
-            raise invalid(("_order", "must be ASC or DESC"))
-        limit = integer(request, "limit", DEFAULT_LIMIT, least=1, most=MAX_LIMIT)
-        tail = output_tail(request, limit)
-        criteria = _criteria(request)
-        query = _query(request, job, self._jobs(request, job, with_output=bool(criteria.text)))
-        if started := started and query.states is None:
-            query = msgspec.structs.replace(query, states=_STARTED)
-        cursor = request.query.get("cursor") or None
-        executions, cursor = await self._executions.page(query, limit=limit, cursor=cursor, criteria=criteria)
-        if "_sort" in request.query or order == "ASC":
-            executions.sort(key=sort, reverse=order == "DESC")
+        Callers who see only some jobs get the number of those that the history still has."""
+        today = rfc3339(self._now())[:10]
+        jobs = self._context.visibility(request).names
+        counts = await self._services.history.stats(days, today=today, jobs=jobs)
+        return StatsShape([DayShape(day.date, day.success, day.failed) for day in counts])
+
+    async def _list(
+        self, request: web.Request, filters: _ExecutionFilters, job: str | None, *, started: bool = False
+    ) -> _ExecutionPage:
+        """Return a page of executions. With `started`, and unless the request names states, list only what Dkron
+        would: executions that have started."""
+        started = started and not filters.status
+        # Histories have indexes for the conditions of a `Query`, but must test each execution against `Criteria`.
+        query = Query(
+            job=job,
+            jobs=self._jobs(request, job, filters),
+            group=filters.run_id or filters.group() or None,
+            states=_STARTED if started else filters.status or None,
+            node=filters.node or None,
+            since=filters.since(),
+            until=filters.until(),
+        )
+        criteria = Criteria(
+            exit_codes=filters.exit_code,
+            triggers=filters.trigger,
+            text=filters.output,
+            ignore_case=filters.ignore_case and bool(filters.output),
+            late=filters.late,
+        )
+        reader = self._context.executions
+        cursor = filters.cursor or None
+        executions, cursor = await reader.page(query, limit=filters.limit, cursor=cursor, criteria=criteria)
+        if "_sort" in request.query or filters.order == "ASC":
+            executions.sort(key=_SORTS[filters.sort or "id"], reverse=filters.order == "DESC")
         headers: dict[str, str] = {}
         if job is not None and not criteria:  # counting the executions of all jobs would read them all
-            headers["X-Total-Count"] = str(await self._executions.count(query))
+            headers["X-Total-Count"] = str(await reader.count(query))
         if cursor is not None:
             headers["X-Next-Cursor"] = cursor
-        shapes = await listed(self._context, request, executions, tail)
+        tail = output_tail(filters.output_limit, filters.limit)
+        shapes = await shapes_with_output(self._context, request, executions, tail, filters.last_line)
         return answer(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
 
-    def _jobs(self, request: web.Request, job: str | None, *, with_output: bool) -> frozenset[str] | None:
+    def _jobs(self, request: web.Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
         query; None if these are all. If `job` is given, only that one matters."""
-        visibility, wanted = self._context.visibility(request), tags(request)
-        jobs = visibility.names_with_output if with_output else visibility.names
-        if wanted:
-            tagged = {name for name, stored in visibility.jobs.items() if wanted.items() <= stored.value.tags.items()}
+        visibility = self._context.visibility(request)
+        jobs = visibility.names_with_output if filters.output else visibility.names
+        if tags := dict(filters.tags):
+            tagged = {name for name, stored in visibility.jobs.items() if tags.items() <= stored.value.tags.items()}
             jobs = frozenset(tagged) if jobs is None else jobs & tagged
         return jobs if job is None or jobs is None else jobs & {job}
 
-    async def _found(self, request: web.Request) -> Execution:
-        return await found_execution(self._context, request)
 
-
-async def found_execution(context: Context, request: web.Request) -> Execution:
-    """Return the execution that the path names. Raises Problem 404."""
-    job, text = request.match_info["job"], request.match_info["execution"]
-    matches = await context.executions.find(text, job)
+async def found_execution(context: Context, job: str, id: str) -> Execution:
+    """Return a job's execution by its id or its external id. Raises Problem 404."""
+    matches = await context.executions.find(id, job)
     if not matches:
-        raise no_execution(text, job)
+        raise no_execution(id, job)
     return matches[0]
 
 
-def output_tail(request: web.Request, count: int) -> int:
-    """Return how many bytes of each output a list of up to `count` executions includes. Raises Problem 400."""
-    tail = integer(request, "output_size_limit", TAIL if count <= DEFAULT_LIMIT else LONG_LIST_TAIL)
-    return min(tail, MAX_OUTPUT // max(count, 1))
-
-
-async def listed(
-    context: Context, request: web.Request, executions: Sequence[Execution], tail: int
-) -> list[ExecutionShape]:
-    """Return executions as in `shapes_with_output`, with the last line of each output if the request asks for it."""
-    shapes = await shapes_with_output(context, request, executions, tail)
-    if not present(request, "last_line"):
-        return shapes
-    lines = await last_lines(context.executions, context.visibility(request), executions)
-    return [
-        msgspec.structs.replace(shape, last_line=lines[execution.key])
-        for shape, execution in zip(shapes, executions, strict=True)
-    ]
+def output_tail(limit: int | None, count: int) -> int:
+    """Return how many bytes of each output a list of up to `count` executions includes. `limit` is the caller's."""
+    if limit is None:
+        limit = TAIL if count <= DEFAULT_LIMIT else LONG_LIST_TAIL
+    return min(limit, MAX_OUTPUT // max(count, 1))
 
 
 async def shapes_with_output(
-    context: Context, request: web.Request, executions: Sequence[Execution], tail: int
+    context: Context, request: web.Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
 ) -> list[ExecutionShape]:
     """Return executions with the last `tail` bytes of their output, if the caller may see it. Failed ones say whether
     their job works again."""
     hidden = context.visibility(request).hides_output(execution.job for execution in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
+    lines = await last_lines(context.executions, context.visibility(request), executions) if with_last_line else None
     shapes: list[ExecutionShape] = []
     for execution in executions:
         shape = execution_shape(execution, outputs.get(execution.key))
@@ -279,6 +349,8 @@ async def shapes_with_output(
             shape = without_output(shape)
         if execution.state.final and not execution.success:
             shape = msgspec.structs.replace(shape, recovered=_recovered(context.services.mirror, execution))
+        if lines is not None:
+            shape = msgspec.structs.replace(shape, last_line=lines[execution.key])
         shapes.append(shape)
     return shapes
 
@@ -293,43 +365,3 @@ def _recovered(mirror: Mirror, execution: Execution) -> bool:
     state = state_of(mirror, execution.job)
     failing = state.outage is not None and not state.outage.ended and 0 < state.outage.group <= execution.group
     return not failing and (state.last_success or 0) > (execution.finished or execution.decided)
-
-
-def _criteria(request: web.Request) -> Criteria:
-    """Return the filters for which histories have no index. Raises Problem 400."""
-    codes = [text for text in request.query.get("exit_code", "").split(",") if text]
-    if not all(text.isascii() and text.removeprefix("-").isdigit() and len(text) < 10 for text in codes):
-        raise invalid(("exit_code", "must be a whole number, or several separated by commas"))
-    wanted = request.query.get("output", "")
-    return Criteria(
-        exit_codes=frozenset(map(int, codes)),
-        triggers=frozenset(text for text in request.query.get("trigger", "").split(",") if text),
-        text=wanted,
-        ignore_case=present(request, "ignore_case") and bool(wanted),
-        late=duration(request, "late"),
-    )
-
-
-def _query(request: web.Request, job: str | None, jobs: frozenset[str] | None) -> Query:
-    """Return the filters that histories support with an index. Raises Problem 400."""
-    states: set[State] = set()
-    for text in request.query.get("status", "").split(","):
-        if text:
-            try:
-                states.add(State(text))
-            except ValueError:
-                raise invalid(("status", f"must be one of {', '.join(State)}, not {text[:40]!r}")) from None
-    return Query(
-        job=job,
-        jobs=jobs,
-        group=_run(request, "run_id") or _run(request, "group") or None,
-        states=frozenset(states) or None,
-        node=request.query.get("node") or None,
-        since=time(request, "since", None),
-        until=time(request, "until", None),
-    )
-
-
-def _run(request: web.Request, name: str) -> int:
-    """Return the run that the query names; 0 if it names none. Raises Problem 400."""
-    return integer(request, name, 0, most=2**63 - 1)

@@ -8,13 +8,15 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
 from dkronpy.api.base.context import Context, Question
-from dkronpy.api.base.requests import integer, switch, time
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.describe import STRING
+from dkronpy.api.base.parameters import Deferred, ExistingJob
+from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionRecord, Timestamp, ToldShape, execution_shape, time_or_null, without_output
 from dkronpy.api.jobs.graph import counting
 from dkronpy.api.jobs.placement import candidates_of
+from dkronpy.api.runs.executions import MAX_RUN_ID, RUN_NUMBER_SCHEMA
 from dkronpy.api.runs.explain_records import Moment, Moments, by_run, due_time
 from dkronpy.api.runs.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.core.model.auth.roles import Need
@@ -27,9 +29,8 @@ from dkronpy.core.planner.placement.targeting import MatchingNodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.fires import last_fire, next_fire, readable_schedule
-from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.wording import Clock, clock_in
-from dkronpy.core.schedule.zones import zone
+from dkronpy.core.schedule.zones import Zone, zone
 from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, format_duration
 from dkronpy.storage.catalog.job_names import state_of
@@ -88,33 +89,39 @@ class ExplanationShape(msgspec.Struct, frozen=True):
     """Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record."""
 
 
-class ExplainRoutes:
+class _ExplainParameters(msgspec.Struct, kw_only=True):
+    run: Annotated[int | None, integer(1, MAX_RUN_ID, RUN_NUMBER_SCHEMA)]
+    """The id of the run that `told` is about. Its time is then the default of `at`."""
+    at: QueryTime
+    """Default: the job's next fire, or else now."""
+    around: Annotated[int, integer(0, MAX_AROUND)] = 0
+    """How many fires and runs `before` and `after` contain."""
+    timezone: Annotated[Zone | None, InQuery(STRING, zone)]
+    """The IANA time zone for the times in the texts. Default: the job's."""
+    minute: Deferred[FalseByDefault]
+    """If nothing happened in that second, explain the first fire in its minute, or else the closest run."""
+
+
+class ExplainRoutes(ContextResource, tag="schedules"):
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
+        super().__init__(context)
         self._moments = Moments(context)
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/jobs/{job}/explain", self.explain)]
-
-    @needs(Need.VIEW)
-    async def explain(self, request: web.Request) -> web.Response:
-        """Explain what happens in the second of `at`, or with `minute` anywhere in its minute. The default is the job's
-        next fire."""
-        stored = self._context.job(request.match_info["job"])
-        now = self._services.now()
-        run = integer(request, "run", 0, least=1, most=2**63 - 1)
-        at = given = time(request, "at", None)
+    @route("GET /v1/jobs/{job}/explain", Need.VIEW, errors=[503])
+    async def explain(self, request: web.Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationShape:
+        """Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was
+        told."""
+        now = self._now()
+        run = query.run or 0
+        at = given = query.at
         if at is None:
             at = run or self._context.job_json.next(stored) or now
-        around = integer(request, "around", 0, most=MAX_AROUND)
-        show = clock_in(_timezone(request) or stored.value.timezone, now)
+        show = clock_in(stored.value.timezone if query.timezone is None else query.timezone.name, now)
         name = stored.value.name
         visibility = self._context.visibility(request)
-        edits = visibility.edits(await self._services.catalog.jobs.edits(name))
+        edits = visibility.edits(await self._catalog.jobs.edits(name))
         moment = await self._moments.at(name, edits, at, SECOND)
-        if switch(request, "minute") and moment.fire is None and not moment.executions:
+        if query.minute() and moment.fire is None and not moment.executions:
             moment = await self._moments.at(name, edits, at, MINUTE)
         told = self._told(name, edits, moment, now, show)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
@@ -131,28 +138,25 @@ class ExplainRoutes:
             run = moment.run[0].group
         question = Question(visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show)
         shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
-        return answer(
-            request,
-            ExplanationShape(
-                job=name,
-                at=rfc3339(at),
-                verdict=told.verdict,
-                explanation=words,
-                fire_time=time_or_null(due),
-                next=time_or_null(
-                    self._context.exclusions.next_fire(job, moment.schedule, at)
-                    if job is not None and moment.schedule is not None
-                    else None
-                ),
-                definition=None if job is None else job.document(),
-                definition_since=None if edit is None else rfc3339(edit.since),
-                definition_by=None if edit is None else edit.by,
-                executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
-                state=_state(moment.run) if moment.executions else None,
-                before=await self._before(name, moment, around, now, show) if around else [],
-                after=await self._after(stored.value, moment, around, now, show) if around else [],
-                told=await self._who_was_told(question),
+        return ExplanationShape(
+            job=name,
+            at=rfc3339(at),
+            verdict=told.verdict,
+            explanation=words,
+            fire_time=time_or_null(due),
+            next=time_or_null(
+                self._context.exclusions.next_fire(job, moment.schedule, at)
+                if job is not None and moment.schedule is not None
+                else None
             ),
+            definition=None if job is None else job.document(),
+            definition_since=None if edit is None else rfc3339(edit.since),
+            definition_by=None if edit is None else edit.by,
+            executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
+            state=_state(moment.run) if moment.executions else None,
+            before=await self._before(name, moment, query.around, now, show) if query.around else [],
+            after=await self._after(stored.value, moment, query.around, now, show) if query.around else [],
+            told=await self._who_was_told(question),
         )
 
     async def _who_was_told(self, question: Question) -> ToldShape | None:
@@ -252,7 +256,7 @@ class ExplainRoutes:
         if not fit.in_session:
             return _without_node(job, fit, fit.away or last_node(state, candidates))
         words = f"it will run on {_some(job, fit.in_session)}"
-        if self._services.cluster.leader() is None:
+        if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
         in_flight = any(not run.value.state.final for run in mirror.executions.get(job.name, {}).values())
         more = [_left_out(fit)] if fit.refusing else []
@@ -272,7 +276,7 @@ class ExplainRoutes:
         if cursor is not None and state is not None and is_decided(cursor.value, state.value, job, fire):
             words = "a run was due, but there is no record of it any more"
             return Told(Verdict.FORGOTTEN, words, "The job's retention decides how long records are kept.")
-        leader = self._services.cluster.leader()
+        leader = self._cluster.leader()
         if leader:
             return Told(Verdict.UNDECIDED, f"it is due, but {leader}, which leads the cluster, has not started it yet")
         return Told(
@@ -280,15 +284,6 @@ class ExplainRoutes:
             "it is due, but has not started, because no server leads the cluster",
             f"Once one does, it may still start up to {format_duration(job.catchup.window)} late.",
         )
-
-
-def _timezone(request: web.Request) -> str:
-    """Return the time zone in which the reader wants the times; "" for the job's. Raises Problem 400."""
-    name = request.query.get("timezone", "")
-    try:
-        return zone(name).name if name else ""
-    except ScheduleError as error:
-        raise invalid(("timezone", str(error))) from None
 
 
 def _state(run: Sequence[Execution]) -> State:

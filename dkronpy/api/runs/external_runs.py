@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
-import re
-from typing import Final
+from functools import partial
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
+from dkronpy.api.base.access import by
 from dkronpy.api.base.client_address import address_of
 from dkronpy.api.base.context import Context
+from dkronpy.api.base.describe import STRING, Doc, MediaTypes, enum_of
 from dkronpy.api.base.pages import PING, SIGNAL
-from dkronpy.api.base.requests import integer, json_object, read_body
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.parameters import InBody, InPath, JobName, PathText
+from dkronpy.api.base.query import integer, matching_text
+from dkronpy.api.base.requests import read_body
+from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.requests import RunSpec, is_run_id
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.model.runs.external_runs import Ping
-from dkronpy.core.values.fields import validated
 
 # ---- PUT /v1/jobs/{job}/records/{id}: hosts report the runs of jobs that run elsewhere.
 
@@ -35,46 +38,65 @@ class RecordedShape(msgspec.Struct, frozen=True):
     execution: str
 
 
-class RecordRoutes:
-    def __init__(self, context: Context) -> None:
-        self._records = context.services.catalog.external_runs
-        self._auditor = context.services.catalog.auditor
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.put("/v1/jobs/{job}/records/{id}", self.put),
-            web.put("/v1/jobs/{job}/records/{id}/output", self.put_output),
-        ]
-
-    @needs(Need.RUN)
-    async def put(self, request: web.Request) -> web.Response:
-        """Store the start or the end of a run, and return the id of its execution."""
-        name, id = _named(request)
-        spec = validated(RunSpec, await json_object(request))
-        key = await self._records.put(name, id, spec, by=by(request))
-        self._auditor.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
-        return _stored(request, key)
-
-    @needs(Need.RUN)
-    async def put_output(self, request: web.Request) -> web.Response:
-        """Store part of a run's output. The body has the bytes from `offset` on."""
-        name, id = _named(request)
-        offset = integer(request, "offset", 0)
-        data = await read_body(request.clone(client_max_size=MAX_OUTPUT))
-        return _stored(request, await self._records.put_output(name, id, offset, data))
-
-
-def _stored(request: web.Request, key: Key) -> web.Response:
-    job, group, attempt, node = key
-    return answer(request, RecordedShape(job, execution_id(group, attempt, node)))
-
-
-def _named(request: web.Request) -> tuple[str, str]:
-    """Return the job and the run's id. Raises Problem 400."""
-    id = request.match_info["id"]
+def _validate_id(_context: Context, _request: web.Request, id: str) -> str:
     if not is_run_id(id):
         raise Problem(400, f"{id[:80]!r} can't identify a run: use 1 to 64 letters, digits and '-'")
-    return request.match_info["job"], id
+    return id
+
+
+_ID: Final = InPath({**STRING, "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z0-9-]+$"}, _validate_id)
+_ExternalId = Annotated[str, _ID, Doc("The id that the host gives to the run. It must be unique for the job.")]
+_EXAMPLE = {"host": "db1", "started_at": "2026-12-20T02:30:00Z", "finished_at": "2026-12-20T02:31:12Z", "exit_code": 0}
+_ReportBody = Annotated[RunSpec, InBody(required=True, adjust={"": {"example": _EXAMPLE}})]
+_read_output: Final = partial(read_body, max_bytes=MAX_OUTPUT)
+_Output = Annotated[bytes, InBody({**STRING, "format": "binary"}, _read_output, media_type="application/octet-stream")]
+
+
+class RecordRoutes(ContextResource, tag="executions"):
+    @route("PUT /v1/jobs/{job}/records/{id}", Need.RUN, errors=[409, 503, 507])
+    async def put_record(
+        self, request: web.Request, name: JobName, id: _ExternalId, spec: _ReportBody
+    ) -> RecordedShape:
+        """Report a run of a job that runs elsewhere.
+
+        The job has the executor `external`. Report a run when it starts, when it has ended, or both times. Reports may
+        come late, repeatedly and in any order, to any server, also while there is no leader.
+
+        host: The host on which it runs, without spaces and slashes.
+        finished_at: null: it still runs.
+        exit_code: 0: it succeeded. null at the end: it could not be started, or ended in another way.
+        error: Why it failed. The first 500 characters are kept.
+        output_size: How many bytes it has written.
+        cpu_seconds: Its processor time.
+        max_memory: Its peak memory in bytes.
+        command: Its command line. The first 1000 characters are kept.
+        now: The host's time when it sends the request. The server uses it to correct the other times.
+        200: The report is stored. `execution` is the id of the run's execution."""
+        key = await self._catalog.external_runs.put(name, id, spec, by=by(request))
+        self._auditor.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
+        return _stored(key)
+
+    @route("PUT /v1/jobs/{job}/records/{id}/output", Need.RUN, errors=[409, 503, 507])
+    async def put_record_output(
+        self,
+        request: web.Request,
+        name: JobName,
+        id: _ExternalId,
+        *,
+        offset: Annotated[int, integer()] = 0,
+        data: _Output,
+    ) -> RecordedShape:
+        """Store part of the output of a run that was reported, or will be.
+
+        offset: The place of the body's first byte in the output.
+        data: The bytes, at most 16 MiB. Sending them again changes nothing.
+        200: The report is stored. `execution` is the id of the run's execution."""
+        return _stored(await self._catalog.external_runs.put_output(name, id, offset, data))
+
+
+def _stored(key: Key) -> RecordedShape:
+    job, group, attempt, node = key
+    return RecordedShape(job, execution_id(group, attempt, node))
 
 
 # ---- /v1/ping/KEY: jobs that run elsewhere report their start and end with simple requests, as to Healthchecks.
@@ -83,7 +105,9 @@ def _named(request: web.Request) -> tuple[str, str]:
 
 MAX_PING_OUTPUT: Final = 100_000
 """How many bytes at the end of a request's body are kept."""
-_RUN: Final = re.compile(r"[A-Za-z0-9-]{0,59}")
+_RID_SCHEMA: Final = {**STRING, "maxLength": 59, "pattern": "^[A-Za-z0-9-]*$"}
+_Rid = Annotated[str, matching_text("[A-Za-z0-9-]{0,59}", "must have at most 59 letters, digits and '-'", _RID_SCHEMA)]
+_Signal = Annotated[str, InPath({**STRING, "pattern": "^(start|fail|log|[0-9]{1,3})$"})]
 _PRIVATE: Final = {"Cache-Control": "no-store"}
 
 
@@ -97,47 +121,41 @@ class PingUrlShape(msgspec.Struct, frozen=True):
     """The whole URL; empty if the server has no `public-url`."""
 
 
-class PingRoutes:
-    def __init__(self, context: Context) -> None:
-        self._pings = context.services.catalog.pings
-        self._auditor = context.services.catalog.auditor
-        self._settings = context.services.settings
+class PingRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/jobs/{job}/ping", Need.EDIT, errors=[409, 503, 507])
+    async def ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlShape]:
+        """The URL at which the runs of a job that runs elsewhere can be reported without a token.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/jobs/{job}/ping", self.get),
-            web.post("/v1/jobs/{job}/ping", self.renew),
-            web.get(PING, self.ping),
-            web.post(PING, self.ping),
-            web.get(SIGNAL, self.ping),
-            web.post(SIGNAL, self.ping),
-        ]
-
-    @needs(Need.EDIT)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return the job's ping URL. The first request creates it."""
-        response = await self._url(request, renew=False)
-        self._auditor.note(by(request), Action.READ, ObjectKind.PING, request.match_info["job"])
+        The first request creates it. Needs a token with the scope `write`."""
+        response = await self._url(request, name, renew=False)
+        self._auditor.note(by(request), Action.READ, ObjectKind.PING, name)
         return response
 
-    @needs(Need.EDIT)
-    async def renew(self, request: web.Request) -> web.Response:
-        """Replace the job's ping URL by a new one."""
-        return await self._url(request, renew=True)
+    @route("POST /v1/jobs/{job}/ping", Need.EDIT, errors=[409, 503, 507])
+    async def renew_ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlShape]:
+        """Replace the URL by a new one. The old one no longer works."""
+        return await self._url(request, name, renew=True)
 
-    async def _url(self, request: web.Request, *, renew: bool) -> web.Response:
-        name = request.match_info["job"]
-        path = f"/v1/ping/{await self._pings.key(name, by=by(request), renew=renew)}"
+    async def _url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlShape]:
+        path = f"/v1/ping/{await self._catalog.pings.key(name, by=by(request), renew=renew)}"
         public = self._settings().public_url
         return answer(request, PingUrlShape(name, path, public and public + path), headers=_PRIVATE)
 
-    @needs(Need.NOTHING)
-    async def ping(self, request: web.Request) -> web.Response:
-        """Store what the ping reports. The body is output of the run."""
-        signal, run = request.match_info.get("signal", "0"), request.query.get("rid", "")
-        if not _RUN.fullmatch(run):
-            raise invalid(("rid", "must have at most 59 letters, digits and '-'"))
-        output, size = await _end_of_body(request)
+    @route(f"GET {PING}", Need.NOTHING, errors=[409, 503, 507])
+    @route(f"POST {PING}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingWithOutput")
+    @route(f"GET {SIGNAL}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingSignal")
+    @route(f"POST {SIGNAL}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingSignalWithOutput")
+    async def ping(
+        self, request: web.Request, key: PathText, rid: _Rid, body: _PingBody, signal: _Signal = "0"
+    ) -> Annotated[web.Response, MediaTypes({"text/plain": enum_of("OK")})]:
+        """Report the start or the end of a run. Without a `signal`, the run has succeeded. Needs no token.
+
+        rid: Identifies the run, so that pings of overlapping runs are told apart.
+        signal: `start`: a run has started. `fail`: it has failed. A number from 0 to 255: it has ended with this exit
+            code. `log`: only add the body to the output.
+        body: Output of the run. The last 100,000 bytes are kept.
+        200: The ping is stored."""
+        output, size = body
         host = address_of(request, self._settings()) or "unknown"
         match signal:
             case "start" | "log":
@@ -148,11 +166,8 @@ class PingRoutes:
                 ends, code = True, int(signal)
             case _:
                 raise Problem(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
-        await self._pings.ping(
-            request.match_info["key"],
-            run,
-            lambda now: Ping(now, host, signal == "start", ends, code, size),
-            output,
+        await self._catalog.pings.ping(
+            key, rid, lambda now: Ping(now, host, signal == "start", ends, code, size), output
         )
         return web.Response(text="OK", headers=_PRIVATE)
 
@@ -165,3 +180,6 @@ async def _end_of_body(request: web.Request) -> tuple[bytes, int]:
         kept += data
         del kept[:-MAX_PING_OUTPUT]
     return bytes(kept), size
+
+
+_PingBody = Annotated[tuple[bytes, int], InBody(STRING, _end_of_body, media_type="text/plain")]

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.parameters import ExistingJob
+from dkronpy.api.base.query import JobNames, Named, integer
+from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
 from dkronpy.cluster.leader.maintenance import retention_of
 from dkronpy.core.model.auth.roles import Need
@@ -22,7 +22,6 @@ from dkronpy.storage.history.contract import Query
 
 # ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
 
-MAX_JOBS: Final = 200
 MAX_RECENT: Final = 50
 MAX_RUNS: Final = 5000
 _AT_ONCE: Final = 8
@@ -59,43 +58,40 @@ class HistoryColumnsShape(msgspec.Struct, frozen=True):
     start."""
 
 
-class HistoryRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._executions = context.executions
+class HistoryRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/recent", Need.VIEW, errors=[503])
+    async def recent(
+        self,
+        request: web.Request,
+        names: Annotated[JobNames, Named("job")],
+        limit: Annotated[int, integer(1, MAX_RECENT)] = 15,
+    ) -> dict[str, list[TickShape]]:
+        """The latest executions of several jobs, in a compact form.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/recent", self.recent),
-            web.get("/v1/jobs/{job}/history", self.of_job),
-        ]
-
-    @needs(Need.VIEW)
-    async def recent(self, request: web.Request) -> web.Response:
-        """Return the latest executions of each job, newest first. Unknown jobs have none."""
-        names = list(dict.fromkeys(request.query.getall("job", ())))
-        if len(names) > MAX_JOBS:
-            raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
-        limit = integer(request, "limit", 15, least=1, most=MAX_RECENT)
+        limit: Runs of each job.
+        200: By job, newest first."""
         turn, visibility = asyncio.Semaphore(_AT_ONCE), self._context.visibility(request)
 
         async def ticks(name: str) -> list[TickShape]:
-            job = job_name(self._context.services.mirror, name)
+            job = job_name(self._mirror, name)
             if not visibility.sees(job):
                 return []
             async with turn:
-                executions, _ = await self._executions.page(Query(job=job), limit=limit)
+                executions, _ = await self._context.executions.page(Query(job=job), limit=limit)
             return [_tick(execution) for execution in executions]
 
         executions = await asyncio.gather(*(ticks(name) for name in names))
-        return answer(request, dict(zip(names, executions, strict=True)))
+        return dict(zip(names, executions, strict=True))
 
-    @needs(Need.VIEW)
-    async def of_job(self, request: web.Request) -> web.Response:
-        """Return the job's latest executions as columns, newest first, without the fires of a shadow."""
-        name = self._context.job(request.match_info["job"]).value.name
-        limit = integer(request, "limit", 2000, least=1, most=MAX_RUNS)
-        executions, complete = await self._executions.newest(Query(job=name), limit)
+    @route("GET /v1/jobs/{job}/history", Need.VIEW, errors=[503])
+    async def history(
+        self, request: web.Request, stored: ExistingJob, limit: Annotated[int, integer(1, MAX_RUNS)] = 2000
+    ) -> JsonResponse[HistoryColumnsShape]:
+        """The newest executions of a job as columns, newest first, in a compact form.
+
+        200: Columns of equal length."""
+        name = stored.value.name
+        executions, complete = await self._context.executions.newest(Query(job=name), limit)
         counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
         response = answer(request, _columns(counted, more=not complete))
         response.enable_compression()
@@ -157,16 +153,11 @@ class RetentionShape(msgspec.Struct, frozen=True):
     """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
 
 
-class RetentionRoutes:
-    def __init__(self, context: Context) -> None:
-        self._services = context.services
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/retention", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        kept, history = retention_of(self._services.settings()), self._services.history
+class RetentionRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/retention", Need.VIEW)
+    async def retention(self, request: web.Request) -> RetentionShape:
+        """How much the history keeps of each job, unless the job has limits of its own."""
+        kept, history = retention_of(self._settings()), self._services.history
         shape = RetentionShape(
             count=_limit(kept.count, MOST_RUNS),
             age=seconds_or_null(kept.age),
@@ -177,7 +168,7 @@ class RetentionRoutes:
             max_runs=history.max_runs,
             max_output=history.max_output,
         )
-        return answer(request, shape)
+        return shape
 
 
 def _limit(amount: int, no_limit: int) -> int | None:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import Annotated, Any, Final, cast
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs, writable
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import decode, present, read_body
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import array_of, schema_ref
+from dkronpy.api.base.parameters import DeferredBody, InBody, WritableJob
+from dkronpy.api.base.query import SwitchFlag
+from dkronpy.api.base.requests import decode, read_body
+from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.requests import parse_execution
@@ -25,6 +29,8 @@ MAX_IMPORT_ERRORS: Final = 100
 """The most errors in a response."""
 COUNT_WAIT: Final = 30.0
 """How many seconds the leader has to count the executions."""
+_read_executions: Final = partial(read_body, max_bytes=MAX_IMPORT)
+_ImportBody = Annotated[bytes, InBody(array_of(schema_ref("FinishedExecution")), _read_executions, required=True)]
 
 
 class ImportedShape(msgspec.Struct, frozen=True):
@@ -33,34 +39,26 @@ class ImportedShape(msgspec.Struct, frozen=True):
     stored: Annotated[int, msgspec.Meta(ge=0)]
 
 
-class ImportRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._requests = context.services.catalog.requests
-        self._history = context.services.history
-        self._auditor = context.services.catalog.auditor
-        self._now = context.services.now
+class ImportRoutes(ContextResource, tag="executions"):
+    @route("POST /v1/jobs/{job}/executions", Need.EDIT, errors=[409, 503, 507])
+    async def add_executions(
+        self, request: web.Request, job: WritableJob, body: DeferredBody[_ImportBody], count: SwitchFlag
+    ) -> ImportedShape:
+        """Add finished executions from another system to the job's history. If one execution is invalid, none is
+        written. Writing them again changes nothing.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/jobs/{job}/executions", self.add)]
-
-    @needs(Need.EDIT)
-    async def add(self, request: web.Request) -> web.Response:
-        """Check all executions, then write them. Writing them again changes nothing. With `count`, the job's counters
-        and figures then include them."""
-        name = request.match_info["job"]
-        job = self._context.job(name).value
-        writable(request, job, job)
+        count: Also count the executions in the job's counters and figures, each once. Send them in the order in which
+            they ended: one that ended before the last counted one is stored, but not counted."""
+        name = job.name
         if name in self._mirror.clears or deleted_until(self._mirror, name) is not None:
             raise Problem(409, f"the history of job {name!r} is being deleted: try again", headers={"Retry-After": "1"})
-        executions, chunks = self._checked(decode(await read_body(request.clone(client_max_size=MAX_IMPORT))), name)
-        await self._history.write(executions, chunks)
+        executions, chunks = self._checked(decode(await body()), name)
+        await self._services.history.write(executions, chunks)
         self._auditor.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
-        if present(request, "count"):
+        if count:
             try:
                 async with asyncio.timeout(COUNT_WAIT):
-                    await self._requests.count(name, executions)
+                    await self._catalog.requests.count(name, executions)
             except TimeoutError:
                 raise Problem(
                     503,
@@ -68,7 +66,7 @@ class ImportRoutes:
                     "counted once",
                     headers={"Retry-After": "1"},
                 ) from None
-        return answer(request, ImportedShape(len(executions)))
+        return ImportedShape(len(executions))
 
     def _checked(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
         if not isinstance(data, list):

@@ -7,17 +7,18 @@ import codecs
 import logging
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Annotated, Final
 
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer, present
+from dkronpy.api.base.describe import STRING, HttpHeader, MediaTypes, schema_ref
+from dkronpy.api.base.parameters import Deferred, JobName
+from dkronpy.api.base.query import Named, SwitchFlag, integer, with_default
 from dkronpy.api.base.responses import encode
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import execution_shape
 from dkronpy.api.base.streams import Stream, sent_event
-from dkronpy.api.runs.executions import found_execution
+from dkronpy.api.runs.executions import ExecutionId, found_execution
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.runs.execution import Execution, execution_id
@@ -34,28 +35,44 @@ _PIECE: Final = 1 << 18
 _PATIENCE: Final = 5.0
 """How many seconds a stream waits for the rest of the output after the execution has ended. The output is stored
 shortly after the end is known, or never if the node lost it."""
+_Offset = Annotated[int, with_default(integer(-(2**53)), 0), Named("offset")]
+_LAST_EVENT_ID: Final = HttpHeader("Last-Event-ID", "Resumes after the event with this id.")
+_OutputResponse = Annotated[
+    web.StreamResponse,
+    MediaTypes({"text/plain": STRING, "text/event-stream": schema_ref("Event")}),
+    HttpHeader("X-Output-Start", "The offset of the first returned byte: above `offset` if earlier bytes are gone."),
+    HttpHeader("X-Output-Size", "The end of what is stored, in bytes."),
+]
 
 
-class OutputRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._history = context.services.history
-        self._feed = context.services.catalog.feed
+class OutputRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/jobs/{job}/executions/{execution}/output", Need.OUTPUT, errors=[503], headers=[_LAST_EVENT_ID])
+    async def get_output(
+        self,
+        request: web.Request,
+        name: JobName,
+        id: ExecutionId,
+        start: Deferred[_Offset],
+        follow: SwitchFlag,
+        times: SwitchFlag,
+    ) -> _OutputResponse:
+        """An execution's output, byte for byte, or a live stream of it.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/jobs/{job}/executions/{execution}/output", self.get)]
-
-    @needs(Need.OUTPUT)
-    async def get(self, request: web.Request) -> web.StreamResponse:
-        execution = await found_execution(self._context, request)
+        offset: The first byte to return. A negative number counts from the end.
+        follow: Answer with server-sent events: `output` with `{"offset": 0, "data": "text"}`, and at the end `end` with
+            the execution. An event's id is the offset at which to resume.
+        times: With `follow`: send the event `times` before `end`, if the execution has time stamps. Its data is
+            `{"lines": 120, "precision_seconds": 1, "marks": [{"line": 1, "time": "2026-11-01T02:30:00Z"}]}`. `lines`
+            counts all lines, also those that are no longer stored. A mark says when a line began. The lines up to the
+            next mark began less than `precision_seconds` later.
+        200: The stored output from the offset up to the first byte that is missing."""
+        execution = await found_execution(self._context, name, id)
         key = execution.key
-        offset = integer(request, "offset", 0, least=-(2**53))
-        if present(request, "follow") and request.method == "GET":
-            resumed = request.headers.get("Last-Event-ID", "")
+        offset = start()
+        if follow and request.method == "GET":
+            resumed = request.headers.get(_LAST_EVENT_ID.name, "")
             if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
                 offset = int(resumed)
-            times = present(request, "times")
             return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
         await self._context.executions.settled([execution])
         return await self._whole(request, key, offset)
@@ -134,7 +151,7 @@ class OutputRoutes:
             if any(change.kind == "runs" and change.name == job and change.key == id for change in changes):
                 changed.set()
 
-        with self._feed.follow(key) as changed:
+        with self._catalog.feed.follow(key) as changed:
             unsubscribe = self._mirror.subscribe(listen)
             try:
                 yield changed
@@ -147,7 +164,7 @@ class OutputRoutes:
             await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(following)))
 
     async def _read(self, key: Key, offset: int) -> StoredOutput:
-        return await self._history.output(*key, offset=offset, limit=_PIECE)
+        return await self._services.history.output(*key, offset=offset, limit=_PIECE)
 
 
 def _times(execution: Execution) -> bytes:

@@ -5,22 +5,38 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import run_in_path
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import Doc, schema_ref
+from dkronpy.api.base.parameters import Deferred, InPath, JobName
+from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionShape, Int64, RawObject, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.executions import listed, output_tail
+from dkronpy.api.runs.executions import (
+    MAX_RUN_ID,
+    LastLineFlag,
+    OutputSizeLimit,
+    output_tail,
+    shapes_with_output,
+)
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.history.contract import Query
+
+_RunInPath = Annotated[str, InPath(schema_ref("RunId")), Doc("The run's `run_id`.")]
+
+
+def _parse_run_id(text: str) -> int:
+    """Return the group of the run with this id. An invalid id gives 0, which no run has."""
+    number = int(text) if text.isascii() and text.isdigit() and len(text) < 20 else 0
+    return number if number <= MAX_RUN_ID else 0
+
 
 # ---- GET /v1/jobs/{job}/runs/{run}: a run, from the moment it is triggered until its history is deleted.
 
@@ -48,33 +64,35 @@ class RunResultShape(msgspec.Struct, frozen=True):
     executions: list[ExecutionShape]
 
 
-class RunRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
+class RunRoutes(ContextResource, tag="executions"):
+    @route("GET /v1/jobs/{job}/runs/{run}", Need.VIEW, errors=[503])
+    async def get_run(
+        self,
+        request: web.Request,
+        name: JobName,
+        id: _RunInPath,
+        limit: Deferred[OutputSizeLimit],
+        last_line: LastLineFlag = False,
+    ) -> RunResultShape:
+        """How far a run has come, and its executions. Every run is found from the moment it is triggered.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/jobs/{job}/runs/{run}", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        """Return a run. Its job need not exist any more."""
-        name, group = request.match_info["job"], run_in_path(request, "run")
+        An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is used
+        again."""
+        group = _parse_run_id(id)
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
-            await self._context.services.catalog.requests.reached(name, group)
+            await self._catalog.requests.reached(name, group)
             found = await self._find(name, group)
         if found is None:
-            raise Problem(404, f"job {name[:80]!r} has no run {request.match_info['run'][:40]!r}")
-        executions = await listed(self._context, request, found, output_tail(request, len(found)))
+            raise Problem(404, f"job {name[:80]!r} has no run {id[:40]!r}")
+        tail = output_tail(limit(), len(found))
+        executions = await shapes_with_output(self._context, request, found, tail, last_line)
         run = Run(found) if found else None
-        return answer(
-            request,
-            RunResultShape(name, group, str(group), _progress(run), run is not None and run.succeeded, executions),
-        )
+        return RunResultShape(name, group, str(group), _progress(run), run is not None and run.succeeded, executions)
 
     async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
         """Return the run's executions: none while it is a trigger. Return None if there is no such run."""
-        if (name, group) in self._context.services.mirror.triggers:
+        if (name, group) in self._mirror.triggers:
             return ()
         executions, _ = await self._context.executions.newest(Query(job=name, group=group))
         return executions or None
@@ -111,40 +129,32 @@ class TriggerShape(msgspec.Struct, frozen=True):
     env: dict[str, str]
 
 
-class TriggerRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/triggers", self.of_all),
-            web.get("/v1/jobs/{job}/triggers", self.of_job),
-            web.delete("/v1/jobs/{job}/triggers/{group}", self.cancel),
-        ]
-
-    @needs(Need.VIEW)
-    async def of_all(self, request: web.Request) -> web.Response:
-        """Return all triggers whose runs have not started, the earliest first."""
+class TriggerRoutes(ContextResource, tag="jobs"):
+    @route("GET /v1/triggers", Need.VIEW)
+    async def triggers(self, request: web.Request) -> CountedList[TriggerShape]:
+        """The triggers of all jobs whose runs have not started, the earliest first."""
         return self._list(request, self._context.visibility(request).jobs)
 
-    @needs(Need.VIEW)
-    async def of_job(self, request: web.Request) -> web.Response:
-        self._context.job(name := request.match_info["job"])
+    @route("GET /v1/jobs/{job}/triggers", Need.VIEW)
+    async def job_triggers(self, request: web.Request, name: JobName) -> CountedList[TriggerShape]:
+        """A job's triggers whose runs have not started, the earliest first."""
+        self._context.job(name)
         return self._list(request, [name])
 
-    @needs(Need.RUN)
-    async def cancel(self, request: web.Request) -> web.Response:
-        """Cancel a trigger. Returns 202 if the leader has not done so yet, and 409 if the run has already started."""
-        name = request.match_info["job"]
+    @route("DELETE /v1/jobs/{job}/triggers/{group}", Need.RUN, errors=[409, 503, 507])
+    async def cancel_trigger(self, request: web.Request, name: JobName, id: _RunInPath) -> JsonResponse[TriggerShape]:
+        """Cancel a trigger whose run has not started. It is recorded as skipped, with the reason `cancelled`.
+
+        200: The cancelled trigger.
+        202: The leader has not cancelled it yet."""
         self._context.job(name)
-        group = run_in_path(request, "group")
+        group = _parse_run_id(id)
         trigger = self._mirror.triggers.get((name, group))
         if trigger is None:
-            raise Problem(404, f"job {name!r} has no waiting trigger {request.match_info['group'][:40]!r}")
+            raise Problem(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
         shape = _shape(name, group, trigger.value)
         key = (name, group, 0, "")
-        await self._context.services.catalog.requests.cancel(name, group, by=by(request))
+        await self._catalog.requests.cancel(name, group, by=by(request))
         try:
             async with asyncio.timeout(CANCEL_WAIT):
                 await self._mirror.without(self._mirror.keys.kill, key)
@@ -155,7 +165,7 @@ class TriggerRoutes:
             raise Problem(409, "the run started before it could be cancelled: see the job's executions")
         return answer(request, shape)
 
-    def _list(self, request: web.Request, names: Iterable[str]) -> web.Response:
+    def _list(self, request: web.Request, names: Iterable[str]) -> CountedList[TriggerShape]:
         jobs = {name: self._mirror.jobs[name].value for name in names}
         waiting = [
             _shape(name, group, stored.value)

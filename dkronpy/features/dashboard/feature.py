@@ -9,6 +9,7 @@ from dkronpy.api.base.context import Context
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.dashboard.api.events import Events
 from dkronpy.features.dashboard.api.last_day import last_days
+from dkronpy.features.dashboard.api.outages import Outages
 from dkronpy.features.dashboard.api.overview import OverviewRoutes
 from dkronpy.features.dashboard.api.period import PeriodRoutes
 from dkronpy.features.dashboard.api.saved_views import SavedViewRoutes
@@ -27,10 +28,11 @@ class DashboardFeature(Feature):
         self._alerts = host.feature(AlertsFeature)
 
     def routes(self, context: Context) -> Iterable[Resource]:
-        days, active = last_days(context), self._alerts.active_silences
-        overview = OverviewRoutes(context, days, self._alerts.silences, active)
+        days = last_days(context)
+        outages = Outages(context, self._alerts.active_silences)
+        overview = OverviewRoutes(context, days, self._alerts.silences, outages)
         yield overview
-        yield PeriodRoutes(context, days, active)
+        yield PeriodRoutes(context, days, outages)
         yield SavedViewRoutes(context, self.views)
         yield Events(context, overview.body)
         yield DashboardRoutes()

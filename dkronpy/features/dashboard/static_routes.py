@@ -15,7 +15,10 @@ from typing import Final
 from aiohttp import web
 
 from dkronpy.api.base.pages import REVALIDATE, redirect
+from dkronpy.api.base.parameters import PathText
 from dkronpy.api.base.requests import names
+from dkronpy.api.base.routing import Resource, route
+from dkronpy.core.model.auth.roles import Need
 
 # ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
 #
@@ -149,31 +152,27 @@ def _packaged_files() -> StaticFiles:
     return StaticFiles(Path(__file__).with_name("static"))
 
 
-class DashboardRoutes:
+class DashboardRoutes(Resource):
     """`/ui/`, and the redirects to it."""
 
     def __init__(self) -> None:
         self._files = _packaged_files()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/ui/", self.page),
-            web.get("/ui/index.html", self.page),
-            web.get("/ui", self.redirect),
-            web.get("/dashboard", self.redirect),
-            web.get("/dashboard/{view:.*}", self.redirect),
-            web.get("/ui/{folder}/{path:.+}", self.file),
-        ]
-
+    @route("GET /ui", Need.NOTHING)
+    @route("GET /dashboard", Need.NOTHING)
+    @route("GET /dashboard/{view:.*}", Need.NOTHING)
     async def redirect(self, request: web.Request) -> web.Response:
         return redirect(request)
 
+    @route("GET /ui/", Need.NOTHING)
+    @route("GET /ui/index.html", Need.NOTHING)
     async def page(self, request: web.Request) -> web.Response:
         return _response(request, self._files.page, REVALIDATE)
 
-    async def file(self, request: web.Request) -> web.Response:
-        file = self._files.get(request.match_info["path"])
-        if file is None or request.match_info["folder"] != self._files.folder:
+    @route("GET /ui/{folder}/{path:.+}", Need.NOTHING)
+    async def file(self, request: web.Request, folder: PathText, path: PathText) -> web.Response:
+        file = self._files.get(path)
+        if file is None or folder != self._files.folder:
             raise web.HTTPNotFound  # also for files of another version, whose page then reloads
         return _response(request, file, _FOREVER)
 

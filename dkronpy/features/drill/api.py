@@ -5,16 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
@@ -38,11 +40,17 @@ for nearly all of the failover."""
 FROZEN: Final = 10 * SECOND
 MAX_FROZEN: Final = 30 * SECOND
 """The watchdog of systemd and the probes of Kubernetes restart an agent that has hung for a minute."""
-_FIELDS: Final = ("fault", "duration", "node", "dry_run")
+_FIELDS: Final[dict[str, JsonObject]] = {
+    "fault": schema_ref("DrillFault"),
+    "duration": NULLABLE_STRING,
+    "node": NULLABLE_STRING,
+    "dry_run": {"type": "boolean", "nullable": True},
+}
 _LOST: Final = 10_000
 """How many of the newest lost executions are examined."""
 
 _Fault = Annotated[DrillFault, msgspec.Meta(title="DrillFault")]
+_DrillBody = Annotated[JsonObject, InBody(object_of("fault", **_FIELDS), required=True, strict=True)]
 
 
 class DrillShape(msgspec.Struct, frozen=True):
@@ -110,20 +118,14 @@ class DrillResultShape(msgspec.Struct, frozen=True):
     """Runs whose result became unknown, as when a container ends with its agent."""
 
 
-class DrillRoutes:
-    def __init__(self, context: Context, ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
-        self._ask_server = ask_server
-        """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/drill", self.begin), web.get("/v1/drill", self.result)]
+@dataclass
+class DrillRoutes(ContextResource, tag="cluster"):
+    _ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
+    """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
 
     def _servers(self) -> dict[str, Member]:
         """Return the servers that have not left, by name."""
-        members = sorted(self._services.cluster.members(), key=lambda member: member.name)
+        members = sorted(self._cluster.members(), key=lambda member: member.name)
         return {m.name: m for m in members if m.is_server and m.status in EXPECTED}
 
     async def _condition(self, server: Member, strike: Strike | None = None) -> Condition:
@@ -140,16 +142,24 @@ class DrillRoutes:
 
     # ---- the beginning
 
-    @needs(Need.ADMIN)
-    async def begin(self, request: web.Request) -> web.Response:
-        """Create the probe, and tell the leader when to strike. With `dry_run`, only say what would happen."""
-        fault, frozen, wanted, dry_run = _parsed(await json_object(request))
+    @route("POST /v1/drill", Need.ADMIN, errors=[409, 503, 507])
+    async def drill(self, request: web.Request, body: _DrillBody) -> DrillShape:
+        """Kill or freeze the leader's agent in about three seconds. It comes back by itself.
+
+        Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three
+        minutes. The status is 409 if the cluster has no other server, is unhealthy or paused, or if a drill is under
+        way.
+
+        duration: How long a freeze lasts, from 1s to 30s. Default: 10s.
+        node: The server that must be the leader.
+        dry_run: Only say what would happen."""
+        fault, frozen, wanted, dry_run = _parsed(body)
         servers = self._servers()
         conditions = await self._conditions(servers)
         leader, epoch = self._fit_leader(conditions)
         if wanted and wanted != leader:
             raise Problem(409, f"{leader} leads now, not {wanted[:200]}: begin the drill again")
-        now = self._services.now()
+        now = self._now()
         strike = Strike(fault, leader, epoch, now - now % SECOND + LEAD, frozen)
         no_probe = self._no_probe(strike, conditions)
         if not dry_run:
@@ -165,11 +175,11 @@ class DrillRoutes:
             probe=PROBE,
             no_probe=no_probe,
         )
-        return answer(request, shape)
+        return shape
 
     def _fit_leader(self, conditions: Mapping[str, Condition]) -> tuple[str, int]:
         """Return the leader and its epoch. Raises Problem 409 if the cluster is not fit for a drill."""
-        mirror, leader = self._mirror, self._services.cluster.leader()
+        mirror, leader = self._mirror, self._cluster.leader()
         if (probe := mirror.jobs.get(PROBE)) is not None:
             if strike_of(probe.value) is None:
                 raise Problem(409, f"a drill needs the name of the job {PROBE}: give that job another name")
@@ -201,7 +211,7 @@ class DrillRoutes:
 
     async def _order(self, leader: Member, strike: Strike, author: str, *, probing: bool) -> None:
         """Raises Problem, and the errors of the store."""
-        catalog = self._services.catalog
+        catalog = self._catalog
         try:
             await catalog.jobs.put(probe_for(strike, disabled=not probing), by=author, expect=0)
         except EditConflict:
@@ -214,14 +224,17 @@ class DrillRoutes:
 
     # ---- the result
 
-    @needs(Need.ADMIN)
-    async def result(self, request: web.Request) -> web.Response:
-        """Return 204 until the server is back and every fire has its outcome, or until it is too late for that."""
-        probe, now = self._mirror.jobs.get(PROBE), self._services.now()
+    @route("GET /v1/drill", Need.ADMIN, errors=[404, 409, 503])
+    async def drill_result(self, request: web.Request) -> DrillResultShape | None:
+        """What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
+
+        200: The drill is over.
+        204: It is not over yet. Ask again."""
+        probe, now = self._mirror.jobs.get(PROBE), self._now()
         if probe is None or (strike := strike_of(probe.value)) is None:
             raise Problem(404, "no drill is under way")
         if now < strike.at + strike.frozen:
-            return web.Response(status=204)
+            return None
         conditions = await self._conditions(self._servers())
         victim = conditions.get(strike.node, Condition(0))
         if victim.spared:
@@ -229,14 +242,14 @@ class DrillRoutes:
         back = victim.awake > strike.at and not victim.faults
         since, until = probe.value.created, min(victim.awake + AFTER, strike.latest_end) if back else strike.latest_end
         if now < until:
-            return web.Response(status=204)
+            return None
 
         executions, _ = await self._context.executions.newest(Query(since=since))
         ledger = [(fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until]
         jobs = await self._evidence(since, until, executions, ledger)
         findings = [finding async for evidence in unhurried(jobs) for finding in judge(evidence)]
         if now < until + SETTLING and any(finding.open for finding in findings):
-            return web.Response(status=204)
+            return None
         findings += await self._lost(strike)
         starts = (execution.started for execution in executions if execution.started is not None)
         assert self._mirror.epoch is not None, "a server has led"
@@ -257,7 +270,7 @@ class DrillRoutes:
             witnessed=len(ledger),
             **{mishap.value: _by_job(one for one in findings if one.mishap is mishap) for mishap in Mishap},
         )
-        return answer(request, shape)
+        return shape
 
     async def _evidence(
         self, since: int, until: int, executions: Sequence[Execution], ledger: Sequence[tuple[int, str]]
@@ -270,7 +283,7 @@ class DrillRoutes:
         async for stored in unhurried(self._context.job_json.jobs()):
             job = stored.value
             if due := list(self._fires(job, since, until)):
-                kept = min(job.retention.count or self._services.settings().retention_count, KEPT)
+                kept = min(job.retention.count or self._settings().retention_count, KEPT)
                 evidence.append(Evidence(job, due, by_job[job.name], kept, ledger if job.name == PROBE else ()))
         return evidence
 

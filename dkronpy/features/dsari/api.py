@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.routing import Resource, route
 from dkronpy.api.base.shapes import (
     Timestamp,
     time_or_null,
@@ -34,16 +34,14 @@ class SourceShape(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...]
 
 
-class SourceRoutes:
-    def __init__(self, sources: Callable[[], Sequence[SourceReport]]) -> None:
-        self._sources = sources
+@dataclass
+class SourceRoutes(Resource, tag="jobs"):
+    _sources: Callable[[], Sequence[SourceReport]]
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/sources", self.all)]
-
-    @needs(Need.VIEW_ALL)
-    async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [_shape(report) for report in self._sources()])
+    @route("GET /v1/sources", Need.VIEW_ALL)
+    async def sources(self, request: web.Request) -> list[SourceShape]:
+        """This server's job directory and its state. Returns a list with the directory, or an empty list."""
+        return [_shape(report) for report in self._sources()]
 
 
 def _shape(report: SourceReport) -> SourceShape:

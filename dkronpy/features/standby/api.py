@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from typing import Final
+from dataclasses import dataclass
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import present, read_body
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import MediaTypes
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.query import QueryFlag
+from dkronpy.api.base.requests import read_body
 from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.values.units import format_duration
@@ -23,6 +27,8 @@ WAIT: Final = 25.0
 """Seconds that a request waits for a switch."""
 
 _UNPAIRED: Final = Pairing("")
+_SyncBody = Annotated[bytes, InBody({"type": "object"}, read_body, required=True)]
+_SyncResponse = Annotated[web.Response, MediaTypes({"application/json": {"type": "object"}})]
 
 
 class StandbyShape(msgspec.Struct, frozen=True):
@@ -45,29 +51,22 @@ class StandbyShape(msgspec.Struct, frozen=True):
     """What would go wrong after a takeover. Empty for callers who don't see all jobs."""
 
 
-class StandbyRoutes:
-    def __init__(self, context: Context, pairings: Pairings) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
-        self._pairings = pairings
-
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/standby", self.get),
-            web.post("/v1/standby/promote", self.promote),
-            web.post("/v1/standby/follow", self.follow),
-            web.post("/v1/standby/exchange", self.exchange),
-        ]
+@dataclass
+class StandbyRoutes(ContextResource, tag="cluster"):
+    _pairings: Pairings
 
     @property
     def _mine(self) -> Pairing:
         pairing = pairing_of(self._mirror)
         return _UNPAIRED if pairing is None else pairing.value
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        mine, settings = self._mine, self._services.settings()
+    @route("GET /v1/standby", Need.SIGN_IN)
+    async def standby(self, request: web.Request) -> StandbyShape:
+        """Whether this cluster schedules or stands by for another one.
+
+        A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start
+        runs."""
+        mine, settings = self._mine, self._settings()
         shape = StandbyShape(
             standby=mine.standby,
             since=time_or_null(mine.since),
@@ -79,12 +78,15 @@ class StandbyRoutes:
             trouble=mine.trouble,
             missing=list(mine.missing) if self._context.visibility(request).unlimited else [],
         )
-        return answer(request, shape)
+        return shape
 
-    @needs(Need.ADMIN)
-    async def promote(self, request: web.Request) -> web.Response:
-        """Ask the leader to take over, and wait for it."""
-        await self._pairings.ask(Promotion(by(request), present(request, "force")))
+    @route("POST /v1/standby/promote", Need.ADMIN, errors=[400, 409, 503, 507])
+    async def promote(self, request: web.Request, force: QueryFlag) -> StandbyShape:
+        """Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
+
+        force: Take over even if the other cluster answers but can't be stopped.
+        200: This cluster schedules, or is still `switching`."""
+        await self._pairings.ask(Promotion(by(request), force))
         await self._settled()
         if (mine := self._mine).standby and _is_settled(mine):
             raise Problem(
@@ -92,30 +94,32 @@ class StandbyRoutes:
                 f"the other cluster may be running the jobs, and can't be stopped: {mine.trouble}. To take over "
                 "anyway: dkron standby promote --force (?force=true)",
             )
-        return await self.get(request)
+        return await self.standby(request)
 
-    @needs(Need.ADMIN)
-    async def follow(self, request: web.Request) -> web.Response:
-        if not self._services.settings().standby_of:
+    @route("POST /v1/standby/follow", Need.ADMIN, errors=[409, 503, 507])
+    async def follow_other(self, request: web.Request) -> StandbyShape:
+        """Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`."""
+        if not self._settings().standby_of:
             raise Problem(409, "there is no cluster to follow: start every server with --standby-of URL")
         await self._pairings.follow(by=by(request))
         await self._settled()
-        return await self.get(request)
+        return await self.standby(request)
 
-    @needs(Need.ADMIN)
-    async def exchange(self, request: web.Request) -> web.Response:
-        """Answer the leader of the other cluster, after giving way to it if it has taken over."""
+    @route("POST /v1/standby/exchange", Need.ADMIN, errors=[503, 507])
+    async def exchange(self, request: web.Request, body: _SyncBody) -> _SyncResponse:
+        """Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes
+        over. Returns the role of this cluster, and its records. Secrets are encrypted."""
         try:
-            inquiry = msgspec.json.decode(await read_body(request), type=Inquiry)
+            inquiry = msgspec.json.decode(body, type=Inquiry)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise invalid(("", f"only the leader of another cluster sends this request: {error}")) from None
         mirror = self._mirror
-        if mirror.fault is not None or self._services.cluster.leader() is None:
+        if mirror.fault is not None or self._cluster.leader() is None:
             raise Problem(503, mirror.fault or "no server leads", headers={"Retry-After": "1"})
-        if pairing_of(mirror) is None and self._services.settings().standby_of:
+        if pairing_of(mirror) is None and self._settings().standby_of:
             raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
         await self._pairings.meet(inquiry.stance)
-        return answer(request, bulletin(mirror, self._mine, inquiry, self._services.now()))
+        return answer(request, bulletin(mirror, self._mine, inquiry, self._now()))
 
     async def _settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""

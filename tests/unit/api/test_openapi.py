@@ -13,10 +13,14 @@ from aiohttp import web
 from openapi_spec_validator import validate
 
 from dkronpy.api.base.access import need_of
+from dkronpy.api.base.query import QueryText
+from dkronpy.api.base.routing import Resource, route
+from dkronpy.core.model.auth.roles import Need
 from tests.support.agents.api_node import api_node
 from tests.support.operations import specification
 
 METHODS = {"get", "put", "post", "patch", "delete"}
+SCRIPTS = Path(__file__).parents[3] / ".ci"
 
 
 @pytest.fixture(scope="module")
@@ -106,8 +110,21 @@ def test_no_answer_is_described_in_its_route(spec: dict[str, Any]) -> None:
         assert not ("/responses/" in place and place.endswith("/schema") and "properties" in part), place
 
 
+def test_a_docstring_cannot_describe_what_its_route_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Misspelt(Resource):
+        @route("GET /v1/things", Need.VIEW)
+        async def things(self, request: web.Request, owner: QueryText) -> None:
+            """The things.
+
+            onwer: Only those of this owner."""
+
+    monkeypatch.syspath_prepend(SCRIPTS)
+    writer = run_path(str(SCRIPTS / "route_schemas.py"))["OperationWriter"](*Misspelt.declarations()[0], None, None)
+    with pytest.raises(ValueError, match="onwer"):
+        writer.describe("jobs")
+
+
 def test_generated_files_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
-    scripts = Path(__file__).parents[3] / ".ci"
-    monkeypatch.syspath_prepend(scripts)
-    for path, text in run_path(str(scripts / "shapes.py"))["generated"]().items():
+    monkeypatch.syspath_prepend(SCRIPTS)
+    for path, text in run_path(str(SCRIPTS / "shapes.py"))["generated"]().items():
         assert path.read_text().splitlines() == text.splitlines(), f"{path.name}: run `python .ci/shapes.py`"

@@ -7,8 +7,9 @@ import logging
 import secrets
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
+from dataclasses import dataclass
 from html import escape
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import quote
 
 import msgspec
@@ -16,10 +17,14 @@ from aiohttp import web
 
 from dkronpy.api.auth.oidc.people import COOKIE, Person, base_url, checked_name, drop_cookie, set_cookie
 from dkronpy.api.auth.oidc.provider import Attempt, Provider, ProviderDown, ProviderError, Statement, groups_in
-from dkronpy.api.base.access import by, caller, needs
+from dkronpy.api.base.access import by, caller
 from dkronpy.api.base.client_address import address_of
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.query import QueryText
+from dkronpy.api.base.requests import URLENCODED
+from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.credentials import WebSession
 from dkronpy.core.model.auth.roles import Access, Need
@@ -43,6 +48,11 @@ _PAGE_HEADERS: Final = {**_PRIVATE, "Content-Security-Policy": "default-src 'non
 _PAGE: Final = """<!doctype html><html lang="en"><meta charset="utf-8"><title>Not signed in</title>
 <h1>You are not signed in</h1><p>{reason}</p><p><a href="../../ui/">Back to the dashboard</a></p></html>
 """
+_Redirect = Annotated[web.Response, MediaTypes({})]
+_ERROR_PAGES: Final = {
+    400: Annotated[HtmlPage, Doc("A page that says why nobody is signed in.")],
+    502: Annotated[HtmlPage, Doc("A page that says that the identity provider does not answer.")],
+}
 
 
 class ProviderShape(msgspec.Struct, frozen=True):
@@ -74,27 +84,25 @@ class EndedSessionsShape(msgspec.Struct, frozen=True):
     ended: int
 
 
-class SignInRoutes:
-    def __init__(self, context: Context, access_of: Callable[[Person], Access]) -> None:
-        self._access_of = access_of
-        self._settings = context.services.settings
-        self._sessions = context.services.catalog.sessions
-        self._people = context.services.catalog.people
-        self._now = context.services.now
-        self._known: Provider | None = None
+async def _read_logout_token(request: web.Request) -> str:
+    try:
+        token = (await request.post()).get("logout_token", "")
+    except (ValueError, LookupError) as error:
+        raise Problem(400, f"the body must be a form with logout_token: {error}") from None
+    return token if isinstance(token, str) else ""
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/sign-in", self.offer),
-            web.get(START, self.start, allow_head=False),
-            web.get(BACK, self.back, allow_head=False),
-            web.post("/v1/sign-in/ended", self.ended),
-            web.post("/v1/sign-out", self.sign_out),
-        ]
 
-    @needs(Need.NOTHING)
-    async def offer(self, request: web.Request) -> web.Response:
-        """Return how people can sign in."""
+_LOGOUT_FORM: Final = InBody(object_of("logout_token", logout_token=STRING), _read_logout_token, media_type=URLENCODED)
+
+
+@dataclass
+class SignInRoutes(ContextResource, tag="access"):
+    _access_of: Callable[[Person], Access]
+    _known: Provider | None = None
+
+    @route("GET /v1/sign-in", Need.NOTHING)
+    async def sign_in_offer(self, request: web.Request) -> JsonResponse[SignInShape]:
+        """How people can sign in to the dashboard. Needs no token."""
         settings = self._settings()
         provider = None
         if settings.oidc_issuer:
@@ -102,10 +110,12 @@ class SignInRoutes:
             provider = ProviderShape(settings.provider_name, url)
         return answer(request, SignInShape(settings.demands_sign_in, provider), headers=_PRIVATE)
 
-    @needs(Need.NOTHING)
-    async def start(self, request: web.Request) -> web.Response:
-        """Send the browser to the provider."""
-        settings, page = self._settings(), request.query.get("page", "")
+    @route(f"GET {START}", Need.NOTHING, status=302, errors=[404], responses=_ERROR_PAGES, allow_head=False)
+    async def start_sign_in(self, request: web.Request, page: QueryText) -> _Redirect:
+        """Send a browser to the identity provider. Needs no token.
+
+        302: To the provider."""
+        settings = self._settings()
         state, nonce, verifier = (secrets.token_urlsafe(32) for _ in range(3))
         attempt = Attempt(state, nonce, verifier, page[:MAX_PAGE] if page.startswith("#") else "")
         base = base_url(request, settings)
@@ -117,24 +127,26 @@ class SignInRoutes:
         set_cookie(response, base, _ATTEMPT, urlsafe_b64encode(msgspec.json.encode(attempt)).decode(), PATIENCE)
         return response
 
-    @needs(Need.NOTHING)
-    async def back(self, request: web.Request) -> web.Response:
-        """Begin a session for somebody who comes back from the provider, and show the page where they were."""
+    @route(f"GET {BACK}", Need.NOTHING, status=302, errors=[404, 503, 507], responses=_ERROR_PAGES, allow_head=False)
+    async def finish_sign_in(self, request: web.Request, code: QueryText, state: QueryText) -> _Redirect:
+        """Begin a session for a browser that comes back from the identity provider. Needs no token.
+
+        302: To the dashboard."""
         settings = self._settings()
         base = base_url(request, settings)
         try:
-            attempt = _attempt(request)
+            attempt = _attempt(request, state)
             if "error" in request.query:
                 said = ": ".join(filter(None, (request.query.get(key) for key in ("error", "error_description"))))
                 raise ProviderError(f"The identity provider has not signed you in: {said[:300]}")
             provider = self._provider(settings)
-            statement = await provider.statement(request.query.get("code", ""), attempt, base + BACK)
+            statement = await provider.statement(code, attempt, base + BACK)
             session = self._session(settings, statement, address_of(request, settings))
         except ProviderError as error:
             return _page(error)
-        await self._people.signed_in(session, statement.refresh_token)
+        await self._catalog.people.signed_in(session, statement.refresh_token)
         access = self._access_of(Person(session.name, session.groups))
-        cookie = await self._sessions.begin(session, [role.name for role in access.roles])
+        cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
         response = web.Response(
             status=302, headers={**_PRIVATE, "Location": f"../../ui/{quote(attempt.page, safe=_OF_PAGES)}"}
         )
@@ -171,12 +183,14 @@ class SignInRoutes:
             used_from=address,
         )
 
-    @needs(Need.SIGN_IN)
-    async def sign_out(self, request: web.Request) -> web.Response:
-        """End the caller's session. Return where the browser ends the one at the provider."""
+    @route("POST /v1/sign-out", Need.SIGN_IN, errors=[409, 503, 507])
+    async def sign_out(self, request: web.Request) -> JsonResponse[SignedOutShape]:
+        """End the session of the browser that sends this.
+
+        200: Where the browser also ends its session at the identity provider; null if that has no such page."""
         settings = self._settings()
         base = base_url(request, settings)
-        session = await self._sessions.end(caller(request).session, by=by(request))
+        session = await self._catalog.sessions.end(caller(request).session, by=by(request))
         if session is None:
             raise Problem(409, "this request has no session to end: it has a token, or a proxy signs you in")
         try:
@@ -188,19 +202,20 @@ class SignInRoutes:
         drop_cookie(response, base, COOKIE)
         return response
 
-    @needs(Need.NOTHING)
-    async def ended(self, request: web.Request) -> web.Response:
-        """End the sessions of somebody who has signed out at the provider, which sends a logout token."""
+    @route("POST /v1/sign-in/ended", Need.NOTHING, errors=[404, 503, 507])
+    async def ended_at_provider(
+        self, request: web.Request, token: Annotated[str, _LOGOUT_FORM]
+    ) -> JsonResponse[EndedSessionsShape]:
+        """End the sessions of somebody who has signed out at the identity provider (OpenID Connect Back-Channel
+        Logout). Returns how many sessions there were."""
         settings = self._settings()
         try:
-            token = (await request.post()).get("logout_token", "")
-        except (ValueError, LookupError) as error:
-            raise Problem(400, f"the body must be a form with logout_token: {error}") from None
-        try:
-            who, session = await self._provider(settings).signed_out(token if isinstance(token, str) else "")
+            who, session = await self._provider(settings).signed_out(token)
         except ProviderError as error:
             raise Problem(400, str(error)) from None
-        count = await self._sessions.end_at_provider(settings.oidc_issuer, who, session, by=settings.provider_name)
+        count = await self._catalog.sessions.end_at_provider(
+            settings.oidc_issuer, who, session, by=settings.provider_name
+        )
         return answer(request, EndedSessionsShape(count), headers=_PRIVATE)
 
     def _provider(self, settings: Settings) -> Provider:
@@ -212,13 +227,13 @@ class SignInRoutes:
         return self._known
 
 
-def _attempt(request: web.Request) -> Attempt:
+def _attempt(request: web.Request, state: str) -> Attempt:
     """Return the sign-in that this browser has begun. Raises ProviderError."""
     try:
         attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT, "")), type=Attempt)
     except (ValueError, msgspec.DecodeError):
         attempt = None
-    if attempt is None or not hmac.compare_digest(attempt.state.encode(), request.query.get("state", "").encode()):
+    if attempt is None or not hmac.compare_digest(attempt.state.encode(), state.encode()):
         raise ProviderError("This browser has not begun this sign-in, or too long ago: sign in again.")
     return attempt
 

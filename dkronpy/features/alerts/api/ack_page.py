@@ -7,18 +7,20 @@ from __future__ import annotations
 import base64
 import hashlib
 import logging
+from dataclasses import dataclass
 from html import escape
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import parse_qs
 
 from aiohttp import web
 
 from dkronpy.api.auth.callers import note_refusal
 from dkronpy.api.auth.links import PAGE_HEADERS, TAKE
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import problem
+from dkronpy.api.base.describe import STRING, Doc, HtmlPage, MediaTypes, object_of, schema_ref
+from dkronpy.api.base.parameters import InBody, JobName, PathText
+from dkronpy.api.base.requests import URLENCODED, read_body
+from dkronpy.api.base.responses import PROBLEM_JSON, problem
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import SECOND, show_span
@@ -58,25 +60,37 @@ _FORM: Final = """<form method="post">
 _EFFECT: Final = (
     f"Reminders stop. If it is still broken after {show_span(TAKEN_FOR / SECOND)}, everybody hears of it again."
 )
+_NameForm = Annotated[bytes, InBody(object_of(name=STRING), read_body, media_type=URLENCODED)]
+_PageOrProblem = Annotated[web.Response, MediaTypes({"text/html": STRING, PROBLEM_JSON: schema_ref("Problem")})]
+_LINK_ERRORS: Final[dict[int, object]] = {
+    404: Annotated[_PageOrProblem, Doc("The link is incomplete or wrong.")],
+    410: Annotated[HtmlPage, Doc("The failure is over, or the link has expired.")],
+}
 
 
-class TakePageRoutes:
-    def __init__(self, context: Context, silences: Silences, active: SilenceCache) -> None:
-        self._mirror = context.services.mirror
-        self._silences = silences
-        self._auditor = context.services.catalog.auditor
-        self._now = context.services.now
-        self._active = active
+@dataclass
+class TakePageRoutes(ContextResource, tag="notifications"):
+    _silences: Silences
+    _active: SilenceCache
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get(TAKE, self.page), web.post(TAKE, self.page)]
+    @route(f"GET {TAKE}", Need.NOTHING, responses=_LINK_ERRORS)
+    async def ask_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
+        """The page behind the link in a message, with a button that takes the failure. It changes nothing. Needs no
+        token."""
+        return await self.use_take_link(request, job, token, form)
 
-    @needs(Need.NOTHING)
-    async def page(self, request: web.Request) -> web.Response:
-        """Show the failure, or take it if the form was sent."""
-        job, form = request.match_info["job"], await read_body(request)
+    @route(f"POST {TAKE}", Need.NOTHING, responses=_LINK_ERRORS | dict.fromkeys((400, 409, 503, 507), _PageOrProblem))
+    async def use_take_link(self, request: web.Request, job: JobName, token: PathText, form: _NameForm) -> HtmlPage:
+        """Take the failure for 4 hours. Needs no token.
+
+        name: Who takes it. The first 60 characters count.
+        200: A page that confirms it.
+        400: There are too many silences.
+        409: The failure has just ended, or this cluster stands by.
+        503: The store is unavailable.
+        507: The store is full."""
         try:
-            link = self._silences.opened(job, request.match_info["token"])
+            link = self._silences.opened(job, token)
             if request.method != "POST":
                 return self._offer(job)
             by = f"{_name_in(form) or 'somebody'} (via {link.channel})"

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
 
 from dkronpy.api.base import responses
-from dkronpy.api.base.access import Visibility, by, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility, by
+from dkronpy.api.base.describe import JsonObject, named_schema, schema_ref
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import json_object, name_in_path, present
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.parameters import DeferredBody, InBody, RecordName, ValidRecordName
+from dkronpy.api.base.query import QueryFlag
+from dkronpy.api.base.responses import JsonResponse, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import time_or_null
-from dkronpy.api.cluster.nodes import plugin_shape
+from dkronpy.api.cluster.nodes import NotifierShape, plugin_shape
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
@@ -99,66 +102,70 @@ def _why_unused(name: str, channel: Channel) -> str:
 
 PATIENCE: Final = 25
 """Seconds to wait for a test message. Clients usually wait for 30 s."""
+ChannelDocument = Annotated[JsonObject, named_schema("Channel")]
+ChangedChannelDocument = Annotated[JsonObject, named_schema("ChangedChannel")]
+_ChannelBody = DeferredBody[Annotated[JsonObject, InBody(schema_ref("ChannelFields"))]]
 
 
-class ChannelRoutes:
-    def __init__(self, context: Context, channels: Channels, messenger: Messenger) -> None:
-        self._context = context
-        self._channels = channels
-        self._mirror = context.services.mirror
-        self._messenger = messenger
-        self._auditor = context.services.catalog.auditor
-        self._now = context.services.now
-        self._settings = context.services.settings
+@dataclass
+class ChannelRoutes(ContextResource, tag="notifications"):
+    _channels: Channels
+    _messenger: Messenger
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/notifiers", self.notifiers),
-            web.get("/v1/channels", self.all),
-            web.get("/v1/channels/{channel}", self.get),
-            web.put("/v1/channels/{channel}", self.put),
-            web.delete("/v1/channels/{channel}", self.delete),
-            web.post("/v1/channels/{channel}/test", self.test),
-        ]
+    @route("GET /v1/notifiers", Need.SIGN_IN)
+    async def notifiers(self, request: web.Request) -> list[NotifierShape]:
+        """The notifiers of packages that channels can use.
 
-    @needs(Need.SIGN_IN)
-    async def notifiers(self, request: web.Request) -> web.Response:
-        """Return the notifiers of packages that this server has."""
-        return answer(request, [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())])
+        200: The notifiers that this server has, by name."""
+        return [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())]
 
-    @needs(Need.SIGN_IN)
-    async def all(self, request: web.Request) -> web.Response:
+    @route("GET /v1/channels", Need.SIGN_IN)
+    async def channels(self, request: web.Request) -> list[ChannelDocument]:
+        """The channels, by name, without their secrets."""
         sees = self._context.surroundings(request).sees_channel
         records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
-        return answer(request, await self._shapes(request, records))
+        return await self._shapes(request, records)
 
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        return answer(request, await self._shape(request, *self._held(request)))
+    @route("GET /v1/channels/{channel}", Need.SIGN_IN)
+    async def channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+        """A channel, without its secrets."""
+        return await self._shape(request, name, self._held(request, name))
 
-    @needs(Need.EDIT_ALL)
-    async def put(self, request: web.Request) -> web.Response:
-        """Create or replace a channel. With `?dry_run`, only check it and say what would change."""
-        name = name_in_path(request, "channel")
+    @route("PUT /v1/channels/{channel}", Need.EDIT_ALL, errors=[503, 507])
+    async def put_channel(
+        self, request: web.Request, name: ValidRecordName, body: _ChannelBody, dry_run: QueryFlag = False
+    ) -> JsonResponse[ChangedChannelDocument]:
+        """Create or replace a channel.
+
+        Exactly one field must say where messages go: the one that becomes the channel's `type`. `mail` can be an
+        address or a list of them, and `webhook` a URL.
+
+        Secrets are encrypted in the store and can't be read back. Omitted secrets stay as they are; empty ones are
+        removed. When the password or the headers would be sent to another server than before, they must be given again.
+
+        dry_run: Only check the channel, and say what would change.
+        200: The channel, as changed.
+        201: The new channel."""
         if name == OWNER:
             raise responses.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
-        dry_run = present(request, "dry_run")
-        data = await json_object(request)
-        change = await self._channels.put(name, data, by=by(request), check=_check, dry_run=dry_run)
+        change = await self._channels.put(name, await body(), by=by(request), check=_check, dry_run=dry_run)
         shown = {**await self._shape(request, name, change.new), "changed_secrets": change.secrets}
         return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
 
-    @needs(Need.EDIT_ALL)
-    async def delete(self, request: web.Request) -> web.Response:
-        name, record = self._held(request)
+    @route("DELETE /v1/channels/{channel}", Need.EDIT_ALL, errors=[409, 503, 507])
+    async def delete_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+        """Delete a channel that no job and no other channel names. Returns the channel as it was."""
+        record = self._held(request, name)
         await self._channels.delete(name, by=by(request))
-        return answer(request, await self._shape(request, name, record))
+        return await self._shape(request, name, record)
 
-    @needs(Need.EDIT_ALL)
-    async def test(self, request: web.Request) -> web.Response:
-        """Send a test message at once, whatever the channel's quiet times and limit. Raises Problem 502 with the
-        reason if it can't be sent."""
-        name, record = self._held(request)
+    @route("POST /v1/channels/{channel}/test", Need.EDIT_ALL)
+    async def test_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
+        """Send a test message at once, even in quiet times.
+
+        200: The message was sent. The answer is the channel.
+        502: The message could not be sent. `detail` says why."""
+        record = self._held(request, name)
         now = self._now()
         self._auditor.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
         try:
@@ -168,14 +175,13 @@ class ChannelRoutes:
             raise responses.Problem(502, str(error)) from None
         except TimeoutError:
             raise responses.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
-        return answer(request, await self._shape(request, name, record))
+        return await self._shape(request, name, record)
 
-    def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
-        name = request.match_info["channel"]
+    def _held(self, request: web.Request, name: str) -> ChannelRecord:
         stored = self._mirror.table(CHANNELS).get(name)
         if stored is None or not self._context.surroundings(request).sees_channel(name):
             raise responses.Problem(404, f"there is no channel {name[:80]!r}")
-        return name, stored.value
+        return stored.value
 
     async def _shape(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
         return (await self._shapes(request, {name: record}))[0]

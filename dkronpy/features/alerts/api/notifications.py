@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Literal
+from dataclasses import dataclass
+from typing import Annotated, Literal
 
 import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import Visibility, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer, time
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.access import Visibility
+from dkronpy.api.base.query import OptionalText, QueryTime, integer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Int64, Timestamp, one_of, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.faults import HealthChecks
@@ -26,7 +26,6 @@ from dkronpy.features.alerts.model.notification import Notification, Subject
 from dkronpy.features.alerts.state.outbox import MAX_KEPT
 from dkronpy.storage.catalog.job_names import job_name
 
-DEFAULT: Final = 100
 _Reported = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
 
@@ -95,24 +94,31 @@ class NotificationShape(msgspec.Struct, frozen=True):
     """How many further jobs it is about."""
 
 
-class NotificationRoutes:
-    def __init__(self, context: Context, active: SilenceCache, checks: HealthChecks) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._now = context.services.now
-        self._active = active
-        self._checks = checks
+@dataclass
+class NotificationRoutes(ContextResource, tag="notifications"):
+    _active: SilenceCache
+    _checks: HealthChecks
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/notifications", self.all)]
+    @route("GET /v1/notifications", Need.VIEW)
+    async def notifications(
+        self,
+        request: web.Request,
+        *,
+        limit: Annotated[int, integer(1, MAX_KEPT)] = 100,
+        job: OptionalText,
+        channel: OptionalText,
+        since: QueryTime,
+        until: QueryTime,
+    ) -> list[NotificationShape]:
+        """The latest notifications, newest first.
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return the latest notifications, newest first. They name only jobs that the caller may see."""
-        limit = integer(request, "limit", DEFAULT, least=1, most=MAX_KEPT)
-        job, channel = request.query.get("job"), request.query.get("channel")
+        They are kept for 30 days, but at most 500.
+
+        job: Only about this job.
+        channel: Only to this channel.
+        since: Only those made at this time or later.
+        until: Only those made at this time or earlier."""
         job = job and job_name(self._mirror, job)
-        since, until = time(request, "since", None) or 0, time(request, "until", None)
         visibility = self._context.visibility(request)
         shapes: list[NotificationShape] = []
         for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
@@ -124,16 +130,16 @@ class NotificationRoutes:
             about = job is None or any(
                 subject.name == job and subject.outage.of_job for subject in notification.subjects
             )
-            made = since <= notification.made and (until is None or notification.made <= until)
+            made = (since or 0) <= notification.made and (until is None or notification.made <= until)
             if about and made and channel in (None, notification.channel):
                 shapes.append(_shape(id, self._facts(notification, visibility)))
-        return answer(request, shapes)
+        return shapes
 
     def _facts(self, notification: Notification, visibility: Visibility) -> Facts:
         """Return what the caller may know without the history: how things stand now if the notification waits, and
         else what it has recorded."""
         now = notification.ended or self._now()
-        members = () if notification.ended else self._context.services.cluster.members()
+        members = () if notification.ended else self._cluster.members()
         jobs: list[JobFacts] = []
         for subject in notification.subjects:
             if notification.ended:

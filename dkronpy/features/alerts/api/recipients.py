@@ -5,16 +5,17 @@ The answers follow the rules by which the leader picks channels."""
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, schema_ref
+from dkronpy.api.base.parameters import ExistingJob, InBody
+from dkronpy.api.base.query import JobNames, Named
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import one_of
 from dkronpy.api.jobs.validation import name_in
 from dkronpy.cluster.config import Settings
@@ -35,9 +36,10 @@ from dkronpy.features.alerts.store.channels import Channels
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.writers.secrets import Unusable
 
-MAX_JOBS: Final = 200
 _FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
 """The fields that decide who is told about a job. Its name does, too."""
+_DRAFT_EXTRAS: Final = {"name": NULLABLE_STRING, "notify": schema_ref("NotifyFields")}
+_DraftBody = Annotated[JsonObject, InBody(Job, required=True, only=_FIELDS, adjust=_DRAFT_EXTRAS)]
 _EVENTS: Final = {
     Event.FAILURE: "when it fails",
     Event.RECOVERY: "when it works again",
@@ -79,58 +81,49 @@ class _Channels(NamedTuple):
     recipients: dict[str, RecipientShape]
 
 
-class RecipientRoutes:
-    def __init__(self, context: Context, channels: Channels, reports: Callable[[Settings, Job], Iterable[str]]) -> None:
-        self._context = context
-        self._services = context.services
-        self._writer = channels
-        self._reports = reports
-        """Names the receivers of the report that is sent after every run of a job."""
+@dataclass
+class RecipientRoutes(ContextResource, tag="notifications"):
+    _writer: Channels
+    _reports: Callable[[Settings, Job], Iterable[str]]
+    """Names the receivers of the report that is sent after every run of a job."""
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/jobs/{job}/recipients", self.of_job),
-            web.get("/v1/recipients", self.of_jobs),
-            web.post("/v1/notifications/preview", self.preview),
-        ]
+    @route("GET /v1/jobs/{job}/recipients", Need.VIEW)
+    async def recipients(self, request: web.Request, stored: ExistingJob) -> RecipientsShape:
+        """Who is told about a job, and of what. Returns the channels that the server would choose now."""
+        return self._shape(stored.value, self._channels(request))
 
-    @needs(Need.VIEW)
-    async def of_job(self, request: web.Request) -> web.Response:
-        job = self._context.job(request.match_info["job"]).value
-        return answer(request, self._shape(job, self._channels(request)))
+    @route("GET /v1/recipients", Need.VIEW)
+    async def recipients_of_jobs(
+        self, request: web.Request, names: Annotated[JobNames, Named("job")]
+    ) -> dict[str, RecipientsShape]:
+        """Who is told about each of several jobs.
 
-    @needs(Need.VIEW)
-    async def of_jobs(self, request: web.Request) -> web.Response:
-        """Return who is told about each of several jobs. Unknown jobs are left out."""
-        names = dict.fromkeys(request.query.getall("job", ()))
-        if len(names) > MAX_JOBS:
-            raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
-        jobs = {name: find_job(self._services.mirror, name) for name in names}
+        200: By job."""
+        jobs = {name: find_job(self._mirror, name) for name in names}
         channels, visibility = self._channels(request), self._context.visibility(request)
-        return answer(
-            request,
-            {
-                name: self._shape(job.value, channels)
-                for name, job in jobs.items()
-                if job and visibility.sees(job.value.name)
-            },
-        )
+        return {
+            name: self._shape(job.value, channels)
+            for name, job in jobs.items()
+            if job and visibility.sees(job.value.name)
+        }
 
-    @needs(Need.VIEW)
-    async def preview(self, request: web.Request) -> web.Response:
-        """Do the same for a job that is being written. Other fields than those that matter may be missing or wrong."""
-        body = await json_object(request)
+    @route("POST /v1/notifications/preview", Need.VIEW)
+    async def preview_recipients(self, request: web.Request, body: _DraftBody) -> RecipientsShape:
+        """Who would be told about a job, without creating it.
+
+        body: The fields of a job that decide who is told. Others are ignored.
+        200: The channels that the server would choose now."""
         draft = {field: body[field] for field in _FIELDS if field in body}
         job = validated(Job, {**draft, "name": "preview"})
         job = replace(job, name=name_in(body) or "")
-        return answer(request, self._shape(job, self._channels(request, draft=job)))
+        return self._shape(job, self._channels(request, draft=job))
 
     def _channels(self, request: web.Request, draft: Job | None = None) -> _Channels:
         """Of a hidden channel, the caller only learns that it hears of their job. So a `draft` only reaches one that is
         a default channel, that receives all jobs of a level, or that hears of the stored job."""
         visibility = self._context.visibility(request)
         surroundings = AlertSurroundings(self._context, visibility)
-        records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.table(CHANNELS).items()))
+        records = dict(sorted((name, stored.value) for name, stored in self._mirror.table(CHANNELS).items()))
         channels = {name: surroundings.seen_channel(record.channel) for name, record in records.items()}
         if draft is not None:
             stored = visibility.jobs.get(draft.name)
@@ -146,7 +139,7 @@ class RecipientRoutes:
     def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientShape:
         if not seen:
             return RecipientShape(name, record.channel.kind, "", "")
-        fault = channel_fault(name, record, self._writer, self._services.settings())
+        fault = channel_fault(name, record, self._writer, self._settings())
         return RecipientShape(name, record.channel.kind, record.channel.target, fault)
 
     def _shape(self, job: Job, known: _Channels) -> RecipientsShape:
@@ -158,7 +151,7 @@ class RecipientRoutes:
             else known.recipients[name]
             for name in names
         ]
-        reports = list(self._reports(self._services.settings(), job))
+        reports = list(self._reports(self._settings(), job))
         return RecipientsShape(_description(job, channels, told, reports), _chosen_by(job, channels), told, reports)
 
     def _owner_fault(self, job: Job) -> str:

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Annotated, TypeVar
+from dataclasses import dataclass
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import EVERYBODY, INSUFFICIENT, Visibility, by, caller, covers, needs
+from dkronpy.api.base.access import EVERYBODY, INSUFFICIENT, Visibility, by, caller, covers
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.idempotency import gone, once
+from dkronpy.api.base.idempotency import gone
 from dkronpy.api.base.job_json import NEVER
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, no_job
+from dkronpy.api.base.parameters import InBody, JobName, PathText
+from dkronpy.api.base.query import QueryText
+from dkronpy.api.base.responses import JsonResponse, Problem, answer, no_job
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.names import is_named
 from dkronpy.core.model.records import Deed
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.core.values.times import rfc3339
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.kinds import SILENCES
@@ -122,35 +123,52 @@ def silence_shapes(context: Context, silences: Silences, visibility: Visibility,
 # ---- /v1/silences and /v1/jobs/{job}/acknowledgement.
 
 _Spec = TypeVar("_Spec", SilenceSpec, TakeSpec)
+_EXAMPLE: Final = {"jobs": ["db-*"], "for": "2h", "reason": "The database moves"}
+# Unknown fields are errors, because a silence would cover more if a misspelt condition were ignored.
+_SilenceBody = Annotated[SilenceSpec, InBody(required=True, strict=True, adjust={"": {"example": _EXAMPLE}})]
+_AcknowledgeBody = Annotated[TakeSpec, InBody(strict=True)]
 
 
-class SilenceRoutes:
-    def __init__(self, context: Context, silences: Silences) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._silences = silences
+@dataclass
+class SilenceRoutes(ContextResource, tag="notifications"):
+    _silences: Silences
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/silences", self.all),
-            web.post("/v1/silences", once(self._context, self.create, self._created_again)),
-            web.delete("/v1/silences/{silence}", self.delete),
-            web.post("/v1/jobs/{job}/acknowledgement", once(self._context, self.take, self._created_again)),
-            web.delete("/v1/jobs/{job}/acknowledgement", self.give_back),
-        ]
+    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._mirror.table(SILENCES).get(deed.id)
+        if stored is None or not self._surroundings(request).sees_silence(stored.value):
+            raise gone(f"silence {deed.id}")
+        return self._answer(request, deed.id, stored.value, status=201)
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
+    @route("GET /v1/silences", Need.VIEW, errors=[404])
+    async def silences(self, request: web.Request, job: QueryText) -> list[SilenceShape]:
+        """The silences, maintenance windows and taken failures that are not over, the oldest first.
+
+        job: Only those that name this job, also by a pattern.
+        200: The silences that concern jobs that the caller may see."""
         visibility = self._context.visibility(request)
-        asked = request.query.get("job", "")
-        job = job_name(self._mirror, asked)
-        if asked and job not in visibility.jobs:
-            raise no_job(asked)
-        return answer(request, silence_shapes(self._context, self._silences, visibility, job if asked else ""))
+        name = job_name(self._mirror, job) if job else ""
+        if job and name not in visibility.jobs:
+            raise no_job(job)
+        return silence_shapes(self._context, self._silences, visibility, name)
 
-    @needs(Need.RUN)
-    async def create(self, request: web.Request) -> web.Response:
-        spec, visibility = await _spec(SilenceSpec, request), self._context.visibility(request)
+    @route("POST /v1/silences", Need.RUN, status=201, errors=[409], replay=_created_again)
+    async def create_silence(self, request: web.Request, spec: _SilenceBody) -> JsonResponse[SilenceShape]:
+        """Hold back the messages for which every given condition holds. Runs and checks go on.
+
+        The caller must be allowed to run every job that the silence can cover: all jobs, if it names none. When it
+        ends, people are told what is still broken. A cluster has at most 1,000 silences.
+
+        jobs: Names of jobs. `*` stands for any text.
+        nodes: Names of nodes: their alarms, and runs that failed only there.
+        channels: Names of channels, or `owner`.
+        for: How long it lasts, such as 2h.
+        until: When it ends, instead of `for`.
+        name: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
+        until_success: Whether it ends when its job works again. By default it does if it names exactly one job, has no
+            windows, and that job is broken now or no end is given.
+        windows: The times when it applies, for a maintenance window. Their default time zone is the cluster's."""
+        spec = _drop_chosen_name(request, spec)
+        visibility = self._context.visibility(request)
         names = (here if visibility.sees(here := job_name(self._mirror, name)) else name for name in spec.jobs)
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
@@ -159,9 +177,11 @@ class SilenceRoutes:
         id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees, sees_channel=sees_channel)
         return self._answer(request, id, silence, status=201)
 
-    @needs(Need.RUN)
-    async def delete(self, request: web.Request) -> web.Response:
-        id = request.match_info["silence"]
+    @route("DELETE /v1/silences/{silence}", Need.RUN, errors=[409, 503, 507])
+    async def delete_silence(self, request: web.Request, id: PathText) -> JsonResponse[SilenceShape]:
+        """End a silence. People are told what is still broken. Returns the silence as it was.
+
+        silence: The silence's id."""
         stored = self._mirror.table(SILENCES).get(id)
         if stored is None or not self._surroundings(request).sees_silence(stored.value):
             raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
@@ -169,42 +189,40 @@ class SilenceRoutes:
         await self._silences.delete(id, by=by(request))
         return self._answer(request, id, stored.value)
 
-    @needs(Need.RUN)
-    async def take(self, request: web.Request) -> web.Response:
-        spec = await _spec(TakeSpec, request)
-        id, silence = await self._silences.take(request.match_info["job"], spec, by=by(request))
+    @route("POST /v1/jobs/{job}/acknowledgement", Need.RUN, status=201, errors=[409], replay=_created_again)
+    async def acknowledge(
+        self, request: web.Request, name: JobName, spec: _AcknowledgeBody
+    ) -> JsonResponse[SilenceShape]:
+        """Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
+
+        for: When it returns to all if it is still broken.
+        reason: A note. By default, that of whoever has it now stays.
+        name: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
+        to: The name of the colleague who gets it. By default, the caller does.
+        201: The silence that says who has taken it."""
+        id, silence = await self._silences.take(name, _drop_chosen_name(request, spec), by=by(request))
         return self._answer(request, id, silence, status=201)
 
-    @needs(Need.RUN)
-    async def give_back(self, request: web.Request) -> web.Response:
-        self._context.job(name := request.match_info["job"])
+    @route("DELETE /v1/jobs/{job}/acknowledgement", Need.RUN, errors=[409, 503, 507])
+    async def unacknowledge(self, request: web.Request, name: JobName) -> JsonResponse[SilenceShape]:
+        """Give a job's failure back to everybody. Returns the silence as it was."""
+        self._context.job(name)
         for id, silence in silences_of(self._mirror, name).items():
             if silence.taken:
                 await self._silences.delete(id, by=by(request))
                 return self._answer(request, id, silence)
         raise Problem(404, f"nobody has taken a failure of job {name!r}")
 
-    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._mirror.table(SILENCES).get(deed.id)
-        if stored is None or not self._surroundings(request).sees_silence(stored.value):
-            raise gone(f"silence {deed.id}")
-        return self._answer(request, deed.id, stored.value, status=201)
-
     def _surroundings(self, request: web.Request) -> AlertSurroundings:
         return AlertSurroundings(self._context, self._context.visibility(request))
 
-    def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> web.Response:
-        shape = silence_shape(id, silence, self._surroundings(request), self._context.services.now())
+    def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> JsonResponse[SilenceShape]:
+        shape = silence_shape(id, silence, self._surroundings(request), self._now())
         return answer(request, shape, status=status)
 
 
-async def _spec(kind: type[_Spec], request: web.Request) -> _Spec:
-    """Read the body. Unknown fields are errors: without a misspelt condition, a silence would cover more. Those who
-    have signed in can't choose a name. Raises SpecError and Problem."""
-    data = await json_object(request)
-    if errors := unknown_fields(kind, data):
-        raise SpecError(errors)
-    spec = validated(kind, data)
+def _drop_chosen_name(request: web.Request, spec: _Spec) -> _Spec:
+    """Return the body without its `name` if the caller has signed in, so that nobody can pose as another user."""
     return spec if caller(request) is EVERYBODY else msgspec.structs.replace(spec, name="")
 
 

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Final
+from dataclasses import dataclass
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.access import by
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.responses import invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.cluster.joining import nodes_of
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.requests import Placement, UntaggedRequest
-from dkronpy.core.model.unknown_fields import unknown_fields
-from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.features.alerts.kinds import GROWTH
 from dkronpy.features.alerts.model.untagged import (
     ALARM,
@@ -35,6 +34,7 @@ from dkronpy.storage.catalog.writing import JobNotFound
 MOST_CHANGED: Final = 500
 """The most jobs that one request changes."""
 _AT_ONCE: Final = 25
+_ChoiceBody = Annotated[UntaggedRequest, InBody(required=True, strict=True)]
 
 
 class UntaggedJobShape(msgspec.Struct, frozen=True, gc=False):
@@ -66,42 +66,34 @@ class UntaggedChoiceShape(msgspec.Struct, frozen=True):
     """Whether there are too many jobs for one request, so that it has to be repeated."""
 
 
-class UntaggedRoutes:
-    def __init__(self, context: Context, alarms: Alarms) -> None:
-        self._context = context
-        self._cluster = context.services.cluster
-        self._mirror = context.services.mirror
-        self._catalog = context.services.catalog
-        self._alarms = alarms
+@dataclass
+class UntaggedRoutes(ContextResource, tag="cluster"):
+    _alarms: Alarms
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/untagged", self.untagged),
-            web.post("/v1/untagged", self.choose),
-        ]
-
-    @needs(Need.VIEW_ALL)
-    async def untagged(self, request: web.Request) -> web.Response:
+    @route("GET /v1/untagged", Need.VIEW_ALL)
+    async def untagged(self, request: web.Request) -> UntaggedShape:
+        """The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by
+        name."""
         nodes = nodes_of(self._cluster)
         jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._to_decide()]
-        return answer(request, UntaggedShape([node.name for node in nodes if node.alive], jobs))
+        return UntaggedShape([node.name for node in nodes if node.alive], jobs)
 
-    @needs(Need.ADMIN)
-    async def choose(self, request: web.Request) -> web.Response:
-        """Make the jobs run once, or accept that they run on every node. End the alarm if nothing is left of it."""
-        body = await json_object(request)
-        if unknown := unknown_fields(UntaggedRequest, body):
-            raise SpecError(unknown)
-        wanted = validated(UntaggedRequest, body)
-        if wanted.run_on is Placement.ONE:
-            return answer(request, await self._run_once(wanted.jobs, by(request)))
-        if wanted.jobs:
+    @route("POST /v1/untagged", Need.ADMIN, errors=[404, 409, 503, 507])
+    async def choose_for_untagged(self, request: web.Request, body: _ChoiceBody) -> UntaggedChoiceShape:
+        """Choose where these jobs run. That ends the alarm `untagged`.
+
+        run_on: `one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node.
+        jobs: With `one`, change only these jobs. They may be any without tags.
+        200: What was done. Repeat the request while `more` is true."""
+        if body.run_on is Placement.ONE:
+            return await self._run_once(body.jobs, by(request))
+        if body.jobs:
             raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
         jobs = self._to_decide()
         if jobs:
             await self._alarms.accept_untagged(max(job.created for job in jobs), by=by(request))
         await self._alarms.end(ALARM, "Jobs without tags are meant to run on every node.")
-        return answer(request, UntaggedChoiceShape([job.name for job in jobs], [], more=False))
+        return UntaggedChoiceShape([job.name for job in jobs], [], more=False)
 
     def _to_decide(self) -> list[Job]:
         """Return the jobs that a choice is about, by name."""

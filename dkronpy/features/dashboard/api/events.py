@@ -7,15 +7,18 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Annotated, Final, NamedTuple
 from urllib.parse import unquote
 
 from aiohttp import web
 from msgspec.structs import asdict
 
-from dkronpy.api.base.access import Visibility, needs
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.responses import encode, invalid
+from dkronpy.api.base.describe import MediaTypes, enum_of, schema_ref
+from dkronpy.api.base.query import JobNames, comma_separated, parse_choice
+from dkronpy.api.base.responses import encode
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import execution_shape, triggered, without_output
 from dkronpy.api.base.streams import Stream, sent_event
 from dkronpy.api.jobs.activity import act_shape, sees_act, sees_values
@@ -158,9 +161,16 @@ NAMES: Final = (
 """The names of all events."""
 _OF_JOBS: Final = frozenset({"job", "execution", "trigger", "backfill"})
 _UNASKED: Final = frozenset(NAMES) - {"overview", "activity"}
-MAX_JOBS: Final = 200
 _OVERVIEW_EVERY: Final = 1.0
 """Seconds between two checks of the overview."""
+
+
+def _join_repeated(request: web.Request, name: str) -> str:
+    return ",".join(request.query.getall(name, ()))
+
+
+_EventNames = Annotated[frozenset[str], comma_separated(enum_of(*NAMES), partial(parse_choice, NAMES), _join_repeated)]
+_EventStream = Annotated[web.StreamResponse, MediaTypes({"text/event-stream": schema_ref("Event")})]
 
 
 @dataclass(frozen=True)
@@ -176,7 +186,7 @@ class Choice:
         return event in self.names and (not self.jobs or not job or job in self.jobs)
 
 
-class Events:
+class Events(ContextResource, tag="cluster"):
     """Sends changes to all connected clients that may know of them, and encodes each change only once, unless it looks
     different to some clients.
 
@@ -184,33 +194,30 @@ class Events:
     `ready`: a client that was disconnected must then read the current state."""
 
     def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[OverviewShape]]) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
+        super().__init__(context)
         self._json = EventJson(context)
         self._overview = overview
         self._readers: dict[Stream, Choice] = {}
         self._sending: asyncio.Task[None] | None = None
         self._mirror.subscribe(self._changed)
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/events", self.get, allow_head=False)]
+    @route("GET /v1/events", Need.VIEW, errors=[503], allow_head=False)
+    async def events(self, request: web.Request, only: _EventNames, job: JobNames) -> _EventStream:
+        """Server-sent events, as they happen and without replay.
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.StreamResponse:
-        choice = self._choice(request)
+        `ready` comes first, then `job` {change, name, job}, `execution` (without output), `trigger` {change, job_name,
+        group, run_id}, `backfill` {change, job_name}, `drain` {node, drained}, `group` and `channel` {change, name},
+        `notification` and `silence` {change, id}, `leader` {leader, epoch} and `pause` {paused, reason}; and, if asked
+        for, `overview`, as of `/v1/overview`, at most once a second, and `activity`, as in `/v1/activity`. `change` is
+        `created`, `changed` or `deleted`; a trigger that is deleted has begun, or was cancelled. A reader that does not
+        keep up is dropped. The stream also ends when its reader's roles change. If a job changes so that they no longer
+        cover it, the reader learns that it was deleted.
+
+        only: The events to send, separated by commas. Default: all except `overview` and `activity`.
+        job: Only send events about these jobs. Events that do not concern a job are always sent."""
+        jobs = frozenset(job_name(self._mirror, name) for name in job)
+        choice = Choice(only or _UNASKED, jobs, self._context.visibility(request))
         return await self._context.streams.serve(request, lambda stream: self._write(stream, choice))
-
-    def _choice(self, request: web.Request) -> Choice:
-        """Return the events that the query selects. Raises Problem 400."""
-        asked = [name for text in request.query.getall("only", ()) for name in text.split(",") if name]
-        for name in asked:
-            if name not in NAMES:
-                raise invalid(("only", f"must be one of {', '.join(NAMES)}, not {name[:40]!r}"))
-        jobs = frozenset(request.query.getall("job", ()))
-        if len(jobs) > MAX_JOBS:
-            raise invalid(("job", f"at most {MAX_JOBS} jobs can be followed by name"))
-        jobs = frozenset(job_name(self._mirror, job) for job in jobs)
-        return Choice(frozenset(asked) or _UNASKED, jobs, self._context.visibility(request))
 
     async def _write(self, stream: Stream, choice: Choice) -> None:
         self._readers[stream] = choice

@@ -11,9 +11,9 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
-from dkronpy.api.base.access import PerVisibility, Visibility, needs
+from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import (
     Availability,
     CheckResult,
@@ -32,8 +32,8 @@ from dkronpy.core.model.nodes.member import MemberStatus
 from dkronpy.core.model.runs.execution import Execution, State, execution_id
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
-from dkronpy.features.alerts.api.silences import SilenceCache, SilenceShape, silence_shapes
+from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.features.alerts.api.silences import SilenceShape, silence_shapes
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.model.notification import Alarm, node_of_alarm, title_of
 from dkronpy.features.alerts.store.alarms import open_alarms
@@ -46,7 +46,6 @@ from dkronpy.storage.catalog.job_names import state_of
 SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
 SHOWN_OUTAGES: Final = 20
-_MINUTE: Final = 60 * SECOND
 
 
 class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
@@ -209,34 +208,31 @@ def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UN
     )
 
 
-class OverviewRoutes:
+class OverviewRoutes(ContextResource, tag="cluster"):
     """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
 
     def __init__(
-        self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, active: SilenceCache
+        self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, outages: Outages
     ) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
+        super().__init__(context)
         self._last_days = last_days
         self._next_fires = PerVisibility(lambda visibility: NextFires(self._mirror, context.job_json, visibility))
-        self._outages = Outages(context, active)
+        self._outages = outages
         self._history_check = HistoryCheck(context.services.history)
         self._silences = silences
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/overview", self.get)]
-
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        return answer(request, await self.body(self._context.visibility(request), whole=True))
+    @route("GET /v1/overview", Need.VIEW, errors=[503])
+    async def overview(self, request: web.Request) -> OverviewShape:
+        """The cluster's health, running executions, the last day's problems, and upcoming fires. Returns the overview,
+        as this server sees it."""
+        return await self.body(self._context.visibility(request), whole=True)
 
     async def body(self, visibility: Visibility, *, whole: bool = False) -> OverviewShape:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
         incomplete unless `whole` is set. Raises HistoryError."""
         last_day, next_fires = self._last_days.of(visibility), self._next_fires.of(visibility)
         reading = last_day.ready()
-        finding = next_fires.find(self._services.now())
+        finding = next_fires.find(self._now())
         checking = self._history_check.check()
         if whole:
             await asyncio.shield(reading)
@@ -247,9 +243,9 @@ class OverviewRoutes:
                 await task  # raises the task's exception, if any
         _, outages = await self._outages.first(latest, visibility, SHOWN_OUTAGES)
         complete = reading.done() and next_fires.known
-        now = self._services.now()
-        cluster, mirror = self._services.cluster, self._mirror
-        settings = self._services.settings()
+        now = self._now()
+        cluster, mirror = self._cluster, self._mirror
+        settings = self._settings()
         surroundings = AlertSurroundings(self._context, visibility)
         members = surroundings.members
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
@@ -335,4 +331,4 @@ def _repeats(warning: str, alarms: list[AlarmShape]) -> bool:
 def _columns(minutes: list[Minute]) -> MinuteCountsShape:
     counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _ENDS}
     late = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
-    return MinuteCountsShape(start=rfc3339(minutes[0].number * _MINUTE), late=late, **counts)
+    return MinuteCountsShape(start=rfc3339(minutes[0].number * MINUTE), late=late, **counts)

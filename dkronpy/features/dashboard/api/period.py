@@ -14,10 +14,12 @@ from aiohttp import web
 from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
-from dkronpy.api.base.access import PerVisibility, Visibility, needs
+from dkronpy.api.base.access import PerVisibility, Visibility
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import switch, time
-from dkronpy.api.base.responses import answer, invalid
+from dkronpy.api.base.parameters import Deferred
+from dkronpy.api.base.query import FalseByDefault, QueryTime
+from dkronpy.api.base.responses import invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.api.runs.executions import last_lines
 from dkronpy.core.model.auth.roles import Need
@@ -26,8 +28,7 @@ from dkronpy.core.model.outage import Outage, Problem
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.run import MAX_EXECUTIONS, Run
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MINUTE
-from dkronpy.features.alerts.api.silences import SilenceCache
+from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.dashboard.api.last_day import MINUTES, LastDay
 from dkronpy.features.dashboard.api.outages import Order, Outages, OutageShape, gravest, worst
@@ -97,11 +98,11 @@ class RecoveredJobShape(msgspec.Struct, frozen=True):
 class Troubles:
     """Its methods may raise HistoryError."""
 
-    def __init__(self, context: Context, active: SilenceCache) -> None:
+    def __init__(self, context: Context, outages: Outages) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._reader = context.executions
-        self._outages = Outages(context, active)
+        self._outages = outages
 
     async def broken(self, period: Period, order: Order, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
         """Return how many of the outages that last began before the end of the period, and the first of them."""
@@ -268,29 +269,38 @@ class PeriodShape(msgspec.Struct, frozen=True):
     """Up to 50 jobs that failed in the period and are not broken now, the latest failures first."""
 
 
-class PeriodRoutes:
-    def __init__(self, context: Context, last_days: PerVisibility[LastDay], active: SilenceCache) -> None:
-        self._context = context
-        self._now = context.services.now
+class PeriodRoutes(ContextResource, tag="cluster"):
+    def __init__(self, context: Context, last_days: PerVisibility[LastDay], outages: Outages) -> None:
+        super().__init__(context)
         self._counter = PeriodCounter(context.services.mirror, context.services.history, context.executions, last_days)
-        self._troubles = Troubles(context, active)
+        self._troubles = Troubles(context, outages)
         self._answers: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""
-        mirror = context.services.mirror
-        mirror.subscribe(self._changed, SILENCES)
+        self._mirror.subscribe(self._changed, SILENCES)
 
     def _changed(self, _: Sequence[Change]) -> None:
         """Let people see at once what they have silenced or taken."""
         self._answers.clear()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/period", self.get)]
+    @route("GET /v1/period", Need.VIEW, errors=[503])
+    async def period(
+        self, request: web.Request, since: QueryTime, until: QueryTime, worst_first: Deferred[FalseByDefault]
+    ) -> PeriodShape:
+        """What happened in a period, and which jobs are still broken.
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        period, visibility = self._period(request), self._context.visibility(request)
-        order = worst if switch(request, "worst_first") else gravest
+        Counts are of the executions that `/v1/executions` lists with the same `since` and `until`. The history may no
+        longer keep all successes of a frequent job; those of the last day are counted nevertheless. An answer may be
+        five seconds old.
+
+        since: Earliest group, as a time. Default: 24 hours before `until`.
+        until: Latest group, as a time. Default: the end of this minute.
+        worst_first: Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or
+            silenced it; it fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken
+            for longer."""
+        period = self._period(since, until)
+        visibility = self._context.visibility(request)
+        order = worst if worst_first() else gravest
         wanted = period, order, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
         self._answers = {asked: kept for asked, kept in self._answers.items() if kept[0] > now}
@@ -298,7 +308,7 @@ class PeriodRoutes:
             self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, order, visibility))
         shared = await asyncio.shield(self._answers[wanted][1])
         broken = [replace(one, may_run=visibility.allows(Need.RUN, one.job)) for one in shared.broken]
-        return answer(request, replace(shared, broken=broken))
+        return replace(shared, broken=broken)
 
     async def _look(self, period: Period, order: Order, visibility: Visibility) -> PeriodShape:
         buckets, delays_known = await self._counter.count(period, visibility)
@@ -315,11 +325,10 @@ class PeriodRoutes:
             recovered=recovered,
         )
 
-    def _period(self, request: web.Request) -> Period:
+    def _period(self, since: TimeNs | None, until: TimeNs | None) -> Period:
         """Return the period that the query names: by default, the last day up to the end of this minute. Raises Problem
         400."""
         now = self._now()
-        since, until = time(request, "since", None), time(request, "until", None)
         if until is None:
             until = now - now % MINUTE + MINUTE - 1
         if since is None:

@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from dataclasses import dataclass
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 from pydantic import AfterValidator
 
-from dkronpy.api.base.access import by, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.access import by
+from dkronpy.api.base.describe import STRING, Doc, JsonObject, object_of
+from dkronpy.api.base.parameters import InBody, InPath
+from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import validated
 from dkronpy.core.values.times import rfc3339
 from dkronpy.features.dashboard.kinds import VIEWS
-from dkronpy.features.dashboard.model import ViewRecord, check_view_address, check_view_name
+from dkronpy.features.dashboard.model import MAX_ADDRESS, ViewRecord, check_view_address, check_view_name
 from dkronpy.features.dashboard.store import SavedViews
 
 
@@ -37,37 +39,43 @@ class SavedViewShape(msgspec.Struct, frozen=True):
     updated_by: str
 
 
-class SavedViewRoutes:
-    def __init__(self, context: Context, views: SavedViews) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._views = views
+_NAME_DOC: Final = Doc("Any visible characters except the slash, and spaces between them.")
+_ViewName = Annotated[str, InPath({**STRING, "minLength": 1, "maxLength": 64}), _NAME_DOC]
+_ADDRESS_SCHEMA: Final = {**STRING, "pattern": "^#/[!-~]*$", "maxLength": MAX_ADDRESS}
+_ViewBody = Annotated[JsonObject, InBody(object_of("address", address=_ADDRESS_SCHEMA), required=True)]
+_VIEW_PATH: Final = "/v1/views/{view:[^/]+}"  # aiohttp's default pattern excludes braces, which names may have.
 
-    def routes(self) -> list[web.RouteDef]:
-        one = "/v1/views/{view:[^/]+}"  # names may have braces
-        return [web.get("/v1/views", self.all), web.put(one, self.put), web.delete(one, self.delete)]
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        """Return the views by name, except those of jobs that the caller may not see."""
+@dataclass
+class SavedViewRoutes(ContextResource, tag="cluster"):
+    _views: SavedViews
+
+    @route("GET /v1/views", Need.VIEW)
+    async def views(self, request: web.Request) -> list[SavedViewShape]:
+        """The views of the dashboard that are saved for everybody, by name. Those of a job that your roles don't show
+        are left out."""
         sees = self._context.visibility(request).sees
         views = ((name, self._mirror.table(VIEWS)[name].value) for name in sorted(self._mirror.table(VIEWS)))
-        return answer(request, [_shape(name, view) for name, view in views if all(map(sees, view.jobs))])
+        return [_shape(name, view) for name, view in views if all(map(sees, view.jobs))]
 
-    @needs(Need.EDIT_ALL)
-    async def put(self, request: web.Request) -> web.Response:
-        """Save a view: `{"address": "#/jobs?status=outage"}`."""
-        written = validated(_WrittenView, {**await json_object(request), "name": request.match_info["view"]})
+    @route(f"PUT {_VIEW_PATH}", Need.EDIT_ALL, errors=[503, 507])
+    async def put_view(self, request: web.Request, name: _ViewName, body: _ViewBody) -> JsonResponse[SavedViewShape]:
+        """Save a view of the dashboard for everybody, or change its address. There can be 50.
+
+        address: What follows `/ui/`, such as `#/jobs?status=outage`.
+        200: The view, as changed.
+        201: The new view."""
+        written = validated(_WrittenView, {**body, "name": name})
         old, new = await self._views.put(written.name, written.address, by=by(request))
         return answer(request, _shape(written.name, new), status=201 if old is None else 200)
 
-    @needs(Need.EDIT_ALL)
-    async def delete(self, request: web.Request) -> web.Response:
-        name = request.match_info["view"]
+    @route(f"DELETE {_VIEW_PATH}", Need.EDIT_ALL, errors=[503])
+    async def delete_view(self, request: web.Request, name: _ViewName) -> SavedViewShape:
+        """Delete a saved view. Returns the view as it was."""
         old = await self._views.delete(name, by=by(request)) if name in self._mirror.table(VIEWS) else None
         if old is None:
             raise Problem(404, f"there is no saved view {name[:200]!r}: GET /v1/views lists them")
-        return answer(request, _shape(name, old))
+        return _shape(name, old)
 
 
 def _shape(name: str, view: ViewRecord) -> SavedViewShape:

@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Final
+from dataclasses import dataclass
+from functools import partial
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, forbidden, needs
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import duration, read_body
-from dkronpy.api.base.responses import Problem, answer, invalid, no_job
+from dkronpy.api.base.access import by, forbidden
+from dkronpy.api.base.describe import STRING, Doc, JsonObject
+from dkronpy.api.base.parameters import Deferred, InBody, JobName
+from dkronpy.api.base.query import InQuery, Named, QueryTexts
+from dkronpy.api.base.requests import read_body
+from dkronpy.api.base.responses import Problem, invalid, no_job
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
-from dkronpy.features.migration.api.shapes import comparison_shape, details_shape
+from dkronpy.core.values.units import DurationNs, parse_duration
+from dkronpy.features.migration.api.shapes import (
+    ComparisonDetailsShape,
+    ComparisonShape,
+    comparison_shape,
+    details_shape,
+)
 from dkronpy.features.migration.compare.assessing import AGREED_FOR, NO_COUNTERPART, Assessment, assess, following
 from dkronpy.features.migration.model.comparison import ComparisonRecord
 from dkronpy.features.migration.model.move import Observation
@@ -32,44 +43,62 @@ class _Observed(msgspec.Struct, forbid_unknown_fields=True):
     observations: list[Observation]
 
 
-class ComparisonRoutes:
-    def __init__(self, context: Context, comparisons: Comparisons) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._comparisons = comparisons
+_TIME_FIELDS: Final = ("since", "until", "runs.started", "runs.fire", "runs.finished")
+_LIMITS: Final[dict[str, JsonObject | None]] = {
+    "observations": {"required": ["job", "since", "until"]},
+    "observations.problem": None,
+    **{f"observations.{field}": {"format": "int64", "minimum": 0} for field in _TIME_FIELDS},
+    **{f"observations.{field}": {"maxLength": _MAX_NODE} for field in ("node", "runs.node")},
+}
+_ObservationsBody = Annotated[bytes, InBody(_Observed, read_body, required=True, adjust=_LIMITS)]
+_AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=AGREED_FOR)
+_AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/comparisons", self.all),
-            web.post("/v1/comparisons", self.add),
-            web.get("/v1/jobs/{job}/comparison", self.get),
-        ]
 
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
-        """List the comparisons, the worst first."""
-        if named := request.query.getall("job", ()):
-            jobs = [self._compared(request, name) for name in dict.fromkeys(named)]
+@dataclass
+class ComparisonRoutes(ContextResource, tag="jobs"):
+    _comparisons: Comparisons
+
+    @route("GET /v1/comparisons", Need.VIEW, errors=[404, 503])
+    async def comparisons(
+        self, request: web.Request, agreed_for: _AgreedFor, names: Annotated[QueryTexts, Named("job")]
+    ) -> list[ComparisonShape]:
+        """How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come
+        first.
+
+        job: Only these jobs."""
+        if names:
+            jobs = [self._compared(request, name) for name in names]
         else:
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
-        assessments, _ = await self._assess(request, jobs)
+        assessments, _ = await self._assess(jobs, agreed_for())
         jobs.sort(key=lambda job: (assessments[job.name].rank, job.name))
         shapes = [comparison_shape(job, move_of(self._mirror, job.name), assessments[job.name]) for job in jobs]
-        return answer(request, shapes)
+        return shapes
 
-    @needs(Need.VIEW)
-    async def get(self, request: web.Request) -> web.Response:
-        job = self._compared(request, request.match_info["job"])
-        assessments, records = await self._assess(request, [job])
+    @route("GET /v1/jobs/{job}/comparison", Need.VIEW, errors=[503])
+    async def get_comparison(
+        self, request: web.Request, name: JobName, agreed_for: _AgreedFor
+    ) -> ComparisonDetailsShape:
+        """How the job compares with its old scheduler, with each machine and the newest differences."""
+        job = self._compared(request, name)
+        assessments, records = await self._assess([job], agreed_for())
         output = self._context.visibility(request).allows(Need.OUTPUT, job.name)
         move = move_of(self._mirror, job.name)
-        return answer(request, details_shape(job, move, assessments[job.name], records.get(job.name), output=output))
+        return details_shape(job, move, assessments[job.name], records.get(job.name), output=output)
 
-    @needs(Need.EDIT)
-    async def add(self, request: web.Request) -> web.Response:
-        """Take in observations from a copy of an old scheduler's records."""
+    @route("POST /v1/comparisons", Need.EDIT, errors=[404, 503, 507])
+    async def add_observations(self, request: web.Request, body: _ObservationsBody) -> None:
+        """Add what old schedulers did, from a copy of their records. Time that has been compared already is left out.
+
+        observations: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns
+            since the epoch.
+        observations.node: The machine, if each has a scheduler of its own.
+        observations.timezone: The time zone in which the old scheduler reads the schedule.
+        observations.absent: Whether this scheduler doesn't have the job.
+        204: They have been compared."""
         try:
-            observations = msgspec.json.decode(await read_body(request), type=_Observed).observations
+            observations = msgspec.json.decode(body, type=_Observed).observations
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise invalid(("", f'{error}: send {{"observations": [...]}}, as dkron compare --log does')) from None
         for index, seen in enumerate(observations):
@@ -82,8 +111,7 @@ class ComparisonRoutes:
                 raise invalid(*errors)
         await self._comparisons.add(observations, copied=True)
         for name in dict.fromkeys(seen.job for seen in observations):
-            self._context.services.catalog.auditor.note(by(request), Action.IMPORTED, ObjectKind.JOB, name, "old runs")
-        return web.Response(status=204)
+            self._auditor.note(by(request), Action.IMPORTED, ObjectKind.JOB, name, "old runs")
 
     def _compared(self, request: web.Request, name: str) -> Job:
         """Return a job that has a comparison. Raises Problem 404."""
@@ -98,15 +126,13 @@ class ComparisonRoutes:
         return job.shadow or move_of(self._mirror, job.name) is not None
 
     async def _assess(
-        self, request: web.Request, jobs: list[Job]
+        self, jobs: list[Job], agreed_for: DurationNs
     ) -> tuple[dict[str, Assessment], Mapping[str, ComparisonRecord]]:
         """Return where the jobs stand, and the records that say so."""
-        agreed_for = duration(request, "agreed_for")
-        agreed_for = AGREED_FOR if agreed_for is None else agreed_for
         roots = {job.name: self._roots(job) for job in jobs}
         moving = {root.name: root for some in roots.values() for root in some}
         records = await self._comparisons.records(list(moving) if len(moving) <= _FEW else None)
-        now, own = self._context.services.now(), dict.fromkeys(moving, NO_COUNTERPART)
+        now, own = self._now(), dict.fromkeys(moving, NO_COUNTERPART)
         for name, job in moving.items():
             if (move := move_of(self._mirror, name)) is not None:
                 own[name] = assess(job, move, records.get(name), agreed_for, now)

@@ -5,30 +5,31 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence, Set
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import Visibility, needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import FieldError, answer, invalid
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.responses import FieldError, parse_field
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs.schedules import FireShape, description, next_fires
 from dkronpy.api.jobs.validation import checked_job, warnings_of
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.unknown_fields import unknown_fields
 from dkronpy.core.planner.timing.fires import compiled
-from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import zone
-from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
 
 _SHOWN_FIRES: Final = 3
 _AT_ONCE: Final = 10
 """How many lines are checked before other tasks get a turn."""
+_EXAMPLE: Final = {"example": "30 2 * * * /opt/backup.sh"}
+_CrontabBody = Annotated[PastedCrontab, InBody(required=True, strict=True, adjust={"text": _EXAMPLE})]
 
 
 class CrontabLineShape(msgspec.Struct, frozen=True):
@@ -64,26 +65,29 @@ class CrontabPreviewShape(msgspec.Struct, frozen=True):
     lines: list[CrontabLineShape]
 
 
-class CrontabRoutes:
-    def __init__(self, context: Context, read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]) -> None:
-        self._context = context
-        self._services = context.services
-        self._read_crontab = read_crontab
-        """Converts a crontab, given the existing jobs. Raises SpecError."""
+@dataclass
+class CrontabRoutes(ContextResource, tag="jobs"):
+    _read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
+    """Converts a crontab, given the existing jobs. Raises SpecError."""
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/crontab/preview", self.preview)]
+    @route("POST /v1/crontab/preview", Need.EDIT)
+    async def preview_crontab(self, request: web.Request, pasted: _CrontabBody) -> CrontabPreviewShape:
+        """The jobs that the lines of a crontab would become, without creating them.
 
-    @needs(Need.EDIT)
-    async def preview(self, request: web.Request) -> web.Response:
-        body = await json_object(request)
-        if unknown := unknown_fields(PastedCrontab, body):
-            raise SpecError(unknown)
-        pasted = validated(PastedCrontab, body)
-        try:
-            zone(pasted.timezone or "UTC")
-        except ScheduleError as error:
-            raise invalid(("timezone", str(error))) from None
+        Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own
+        files or users.
+
+        text: Up to 1,000 lines of up to 4,000 characters.
+        system: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the
+            answer is 400.
+        cron: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't, it
+            is `vixie`, and the answer may have a `cron_question`.
+        user: Who runs the commands if the lines name no users. By default, the agent's user.
+        timezone: The time zone of lines without `CRON_TZ`. By default, the cluster's.
+        tags: Without tags, the jobs run on every node.
+        prefix: Goes before the names that the server suggests.
+        names: Names to use instead, by the number of the line."""
+        parse_field("timezone", zone, pasted.timezone or "UTC")
         visibility = self._context.visibility(request)
         stored = [job.value for job in visibility.jobs.values()]
         system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
@@ -93,7 +97,7 @@ class CrontabRoutes:
             self._shape(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
             async for line in unhurried(lines, _AT_ONCE)
         ]
-        return answer(request, CrontabPreviewShape(system, cron.value, question or None, shapes))
+        return CrontabPreviewShape(system, cron.value, question or None, shapes)
 
     def _shape(self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool) -> CrontabLineShape:
         """`secrets` are those that the caller may use. `shared` is whether another line has the same name."""
@@ -102,7 +106,7 @@ class CrontabRoutes:
         )
         if line.problem:
             return msgspec.structs.replace(shape, errors=[FieldError("", line.problem)])
-        now = self._services.now()
+        now = self._now()
         try:
             job = checked_job(line.job, now=now, secrets=secrets)
         except SpecError as error:

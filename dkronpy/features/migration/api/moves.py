@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import StrEnum
+from typing import Annotated
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import by, needs, writable
-from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.access import by
+from dkronpy.api.base.parameters import InBody, WritableJob
+from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.unknown_fields import check_names
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Time, validated
+from dkronpy.core.values.fields import Time
 from dkronpy.features.migration.model.move import Counterpart, Move, OldScheduler
 from dkronpy.features.migration.store.moves import Moves, move_of, moving_jobs, roots_of
 
@@ -25,12 +26,19 @@ class SwitchRequest(Document, frozen=True, gc=False, omit_defaults=True):
     """The body of a request to take a job or to give it back."""
 
     by_hand: bool = False
+    """Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`."""
 
 
 class CutRequest(Document, frozen=True, gc=False, omit_defaults=True):
     """The body of a request that ends a switch by hand."""
 
     at: Time = None
+    """When you did that; now, if it is not given."""
+
+
+_SwitchBody = Annotated[SwitchRequest, InBody(no_synonyms=("by_hand",))]
+_CutBody = Annotated[CutRequest, InBody(no_synonyms=("at",))]
+_CounterpartBody = Annotated[Counterpart, InBody(required=True)]
 
 
 class Side(StrEnum):
@@ -81,88 +89,76 @@ def move_shape(job: Job, move: Move) -> MoveShape:
     )
 
 
-class MoveRoutes:
-    def __init__(self, context: Context, moves: Moves) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._moves = moves
+@dataclass
+class MoveRoutes(ContextResource, tag="jobs"):
+    _moves: Moves
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/moves", self.all),
-            web.put("/v1/jobs/{job}/counterpart", self.link),
-            web.delete("/v1/jobs/{job}/counterpart", self.forget),
-            web.post("/v1/jobs/{job}/take", self.take),
-            web.post("/v1/jobs/{job}/give-back", self.give_back),
-            web.post("/v1/jobs/{job}/switch", self.finish),
-            web.delete("/v1/jobs/{job}/switch", self.call_off),
-        ]
-
-    @needs(Need.VIEW)
-    async def all(self, request: web.Request) -> web.Response:
+    @route("GET /v1/moves", Need.VIEW)
+    async def moves(self, request: web.Request) -> list[MoveShape]:
+        """The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name."""
         visible = self._context.visibility(request).jobs
-        return answer(
-            request, [move_shape(job, move) for job, move in moving_jobs(self._mirror) if job.name in visible]
-        )
+        return [move_shape(job, move) for job, move in moving_jobs(self._mirror) if job.name in visible]
 
-    @needs(Need.ADMIN)
-    async def link(self, request: web.Request) -> web.Response:
-        """Only an admin may do this, because nodes read and change the files that a counterpart names."""
-        name = self._job(request).name
-        await self._moves.link(name, validated(Counterpart, await json_object(request)), by=by(request))
-        return web.Response(status=204)
+    @route("PUT /v1/jobs/{job}/counterpart", Need.ADMIN, errors=[409, 503, 507])
+    async def set_counterpart(self, request: web.Request, job: WritableJob, body: _CounterpartBody) -> None:
+        """Say where the job's old scheduler has it. The cluster then watches it there, and can switch it."""
+        # Only an administrator may do this, because nodes read and change the files that a counterpart names.
+        await self._moves.link(job.name, body, by=by(request))
 
-    @needs(Need.ADMIN)
-    async def forget(self, request: web.Request) -> web.Response:
-        await self._moves.link(self._job(request).name, None, by=by(request))
-        return web.Response(status=204)
+    @route("DELETE /v1/jobs/{job}/counterpart", Need.ADMIN, errors=[409, 503, 507])
+    async def forget_counterpart(self, request: web.Request, job: WritableJob) -> None:
+        """Forget the job's counterpart and its comparison. Both sides stay as they are."""
+        await self._moves.link(job.name, None, by=by(request))
 
-    @needs(Need.EDIT)
-    async def take(self, request: web.Request) -> web.Response:
-        return await self._ask(request, shadow=False)
+    @route("POST /v1/jobs/{job}/take", Need.EDIT, status=202, errors=[409, 503, 507])
+    async def take_over(self, request: web.Request, job: WritableJob, body: _SwitchBody) -> MoveShape:
+        """Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
 
-    @needs(Need.EDIT)
-    async def give_back(self, request: web.Request) -> web.Response:
-        return await self._ask(request, shadow=True)
+        Asking again changes nothing. Dependent jobs move with their parents.
 
-    @needs(Need.EDIT)
-    async def finish(self, request: web.Request) -> web.Response:
-        name, data = self._job(request).name, await json_object(request)
-        check_names(data, ("at",))
-        at, now = validated(CutRequest, data).at, self._context.services.now()
-        if at is not None and at > now:
+        202: The request is stored. `GET /v1/moves` shows its progress."""
+        return await self._ask(request, job, body.by_hand, shadow=False)
+
+    @route("POST /v1/jobs/{job}/give-back", Need.EDIT, status=202, errors=[409, 503, 507])
+    async def give_back(self, request: web.Request, job: WritableJob, body: _SwitchBody) -> MoveShape:
+        """Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
+
+        202: The request is stored. `GET /v1/moves` shows its progress."""
+        return await self._ask(request, job, body.by_hand, shadow=True)
+
+    @route("POST /v1/jobs/{job}/switch", Need.EDIT, errors=[409, 503, 507])
+    async def finish_switch(self, request: web.Request, job: WritableJob, body: _CutBody) -> MoveShape:
+        """End a switch by hand, after you have stopped or started the job at its old scheduler.
+
+        200: The job is on the other side."""
+        now = self._now()
+        if body.at is not None and body.at > now:
             raise invalid(("at", "is in the future: write when you have switched the old scheduler"))
-        await self._moves.end_by_hand(name, now if at is None else at, by=by(request))
-        return self._answer(request, name)
+        await self._moves.end_by_hand(job.name, now if body.at is None else body.at, by=by(request))
+        return self._answer(job.name)
 
-    @needs(Need.EDIT)
-    async def call_off(self, request: web.Request) -> web.Response:
-        name = self._job(request).name
-        await self._moves.end_by_hand(name, None, by=by(request))
-        return self._answer(request, name)
+    @route("DELETE /v1/jobs/{job}/switch", Need.EDIT, errors=[409, 503, 507])
+    async def cancel_switch(self, request: web.Request, job: WritableJob) -> MoveShape:
+        """Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
 
-    async def _ask(self, request: web.Request, *, shadow: bool) -> web.Response:
+        200: The job stays on its side."""
+        await self._moves.end_by_hand(job.name, None, by=by(request))
+        return self._answer(job.name)
+
+    async def _ask(self, request: web.Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveShape:
         """Request a switch. A dependent job needs none, if its roots go the same way."""
-        job, data = self._job(request), await json_object(request)
-        check_names(data, ("by_hand",))
-        by_hand = validated(SwitchRequest, data).by_hand
         if not job.parents or move_of(self._mirror, job.name) is None:
             await self._moves.ask(job.name, shadow=shadow, by=by(request), by_hand=by_hand)
-            return self._answer(request, job.name, 202)
+            return self._answer(job.name)
         going = (Side.THERE, Side.GIVING_BACK) if shadow else (Side.HERE, Side.TAKING)
         for root in roots_of(self._mirror, job):
             if side_of(root, move_of(self._mirror, root.name)) not in going:
                 named = repr(root.name) if root.name in self._context.visibility(request).jobs else "another job"
                 raise Problem(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
-        return self._answer(request, job.name, 202)
+        return self._answer(job.name)
 
-    def _job(self, request: web.Request) -> Job:
-        """Return the job in the path, if the caller may write it."""
-        job = self._context.job(request.match_info["job"]).value
-        return writable(request, job, job)
-
-    def _answer(self, request: web.Request, name: str, status: int = 200) -> web.Response:
+    def _answer(self, name: str) -> MoveShape:
         job, move = self._context.job(name).value, move_of(self._mirror, name)
         if move is None:
             raise Problem(409, f"job {name!r} no longer has an old scheduler")
-        return answer(request, move_shape(job, move), status=status)
+        return move_shape(job, move)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Need
 
 
@@ -19,15 +19,16 @@ class RefreshShape(msgspec.Struct, frozen=True):
     """Why the comparisons may not be current; empty if they are."""
 
 
-class RefreshRoutes:
-    def __init__(self, refresh: Callable[[], Awaitable[str]]) -> None:
-        """`refresh` has the leader ask the old schedulers, and returns why the comparisons may be stale, or ""."""
-        self._refresh = refresh
+@dataclass
+class RefreshRoutes(Resource, tag="jobs"):
+    _refresh: Callable[[], Awaitable[str]]
+    """Has the leader poll the old schedulers, and returns why the comparisons may be stale, or an empty text."""
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/comparisons/refresh", self.refresh)]
+    @route("POST /v1/comparisons/refresh", Need.VIEW)
+    async def refresh_comparisons(self, request: web.Request) -> RefreshShape:
+        """Have the leader ask the old schedulers now, instead of within 30 seconds.
 
-    @needs(Need.VIEW)
-    async def refresh(self, request: web.Request) -> web.Response:
-        """Viewers may do this: it only brings forward what the leader does anyway, one look at a time."""
-        return answer(request, RefreshShape(await self._refresh()))
+        Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one
+        look."""
+        # Viewers may do this, because it only brings forward a poll that the leader makes anyway, one at a time.
+        return RefreshShape(await self._refresh())

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
 from dkronpy.api.base.job_json import NEVER, unhurried
-from dkronpy.api.base.requests import integer
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.parameters import ExistingNode
+from dkronpy.api.base.query import integer
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
@@ -51,19 +50,16 @@ class NodeImpactShape(msgspec.Struct, frozen=True):
     fewer_nodes_total: int
 
 
-class NodeImpactRoutes:
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
+class NodeImpactRoutes(ContextResource, tag="cluster"):
+    @route("GET /v1/nodes/{node}/impact", Need.SIGN_IN)
+    async def node_impact(
+        self, request: web.Request, *, limit: Annotated[int, integer(1, MAX_LISTED)] = 100, member: ExistingNode
+    ) -> NodeImpactShape:
+        """The jobs that have no node, or fewer, while this one is drained, down or gone.
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/nodes/{node}/impact", self.get)]
-
-    @needs(Need.SIGN_IN)
-    async def get(self, request: web.Request) -> web.Response:
-        """The answer is the same whether the node is in service, drained or down."""
-        limit = integer(request, "limit", 100, least=1, most=MAX_LISTED)
-        fleet = self._fleet_without(self._context.member(request))
+        limit: Of each list.
+        200: The jobs. They are the same whether the node is in service or not."""
+        fleet = self._fleet_without(member)
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
         async for stored in unhurried(self._context.jobs(request)):
             job = stored.value
@@ -74,13 +70,13 @@ class NodeImpactRoutes:
         def first(effect: Effect) -> tuple[list[ImpactedJobShape], int]:
             return [_shape(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(lacking[effect])
 
-        return answer(request, NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES)))
+        return NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES))
 
     def _fleet_without(self, absent: Member) -> Fleet:
         """Return a fleet in which the node is usually in service, but away for good."""
         name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
-        members = [node, *(member for member in self._services.cluster.members() if member.name != name)]
-        return Fleet(members, self._services.mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
+        members = [node, *(member for member in self._cluster.members() if member.name != name)]
+        return Fleet(members, self._mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
 
 
 def _shape(job: Job, due: int) -> ImpactedJobShape:

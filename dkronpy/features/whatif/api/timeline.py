@@ -6,32 +6,33 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Collection, Iterable, Sequence
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Annotated, Final, NamedTuple
 
+import msgspec
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import needs
 from dkronpy.api.base.context import Context
-from dkronpy.api.base.requests import integer, json_object, time
-from dkronpy.api.base.responses import answer, invalid, no_job
+from dkronpy.api.base.parameters import Deferred, InBody
+from dkronpy.api.base.query import Named, QueryText, QueryTexts, QueryTime, choice, integer, with_default
+from dkronpy.api.base.responses import JsonResponse, answer, invalid, no_job
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import seconds_or_null, time_or_null
 from dkronpy.api.base.turns import Turns
-from dkronpy.api.jobs.folders import selected
+from dkronpy.api.jobs.folders import JobFilters
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.jobs.schedules import description
 from dkronpy.api.jobs.validation import timing
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.model.unknown_fields import unknown_fields
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.base import END
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Name, SpecError, Time, validated
+from dkronpy.core.values.fields import Name, Time
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import DAY, MINUTE
+from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.features.whatif.api.timeline_shapes import (
     ComingOverlapsShape,
     TimelineBarShape,
@@ -74,38 +75,69 @@ class _Rescheduling(Document, frozen=True, gc=False):
 
     job: Name
     fire: Time = None
+    """One of the job's fires."""
     to: Time = None
+    """Its new time. The other fires of its schedule move as far."""
     schedule: str = ""
+    """Replaces the job's `schedule`."""
 
 
-class TimelineRoutes:
+class _AxisParameters(msgspec.Struct):
+    start: Annotated[QueryTime, Named("from")]
+    """Default: six hours ago."""
+    end: Annotated[QueryTime, Named("to")]
+    """From a minute to 32 days after `from`. Default: one day."""
+    cells: Deferred[Annotated[int, with_default(integer(10, MAX_CELLS), 500)]]
+    """Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts."""
+
+
+class _TimelineFilters(JobFilters):
+    job: QueryTexts
+    """Only these jobs."""
+    node: QueryText
+    """Only this node, or the jobs that may run on it."""
+
+
+class _RowPage(msgspec.Struct, kw_only=True):
+    offset: Annotated[int, integer()] = 0
+    """How many rows to skip."""
+    limit: Annotated[int, integer(1, MAX_ROWS)] = 50
+    filters: _TimelineFilters
+
+
+_RowKind = Annotated[TrackKind, with_default(choice(TrackKind, None, "job, node or group"), TrackKind.JOB), Named("by")]
+_ReschedulingBody = Annotated[_Rescheduling, InBody(required=True, strict=True)]
+_DOCUMENTED: Final = ("from", "to", "search", "job", "node", "group")
+
+
+class TimelineRoutes(ContextResource, tag="schedules"):
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
-        self._mirror = context.services.mirror
+        super().__init__(context)
         self._row_turns, self._overlap_turns = Turns(), Turns()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/timeline", self.rows),
-            web.get("/v1/timeline/overlaps", self.overlaps),
-            web.post("/v1/timeline/preview", self.preview),
-        ]
+    @route("GET /v1/timeline", Need.VIEW, documented=(*_DOCUMENTED, "by", "cells", "offset", "limit"))
+    async def timeline(
+        self, request: web.Request, kind: _RowKind, period: _AxisParameters, read_page: Deferred[_RowPage]
+    ) -> JsonResponse[TimelinePageShape]:
+        """Past runs and fires to come as bars, in rows by job, node or concurrency group.
 
-    @needs(Need.VIEW)
-    async def rows(self, request: web.Request) -> web.Response:
-        outlook, kind, done = self._outlook(request), _kind(request), self._row_turns.done
-        axis = _axis(request, outlook.now)
-        offset, limit = integer(request, "offset", 0), integer(request, "limit", 50, least=1, most=MAX_ROWS)
-        jobs = await done(self._chosen(request, outlook))
+        Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
+        Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one
+        row."""
+        outlook = self._outlook(request)
+        done = self._row_turns.done
+        axis = _axis(period, outlook.now)
+        query = read_page()
+        filters = query.filters
+        jobs = await done(self._chosen(request, outlook, kind, filters))
         tracks = await done(outlook.tracks(kind, jobs.values()))
-        if kind is TrackKind.NODE and not (request.query.get("search") or request.query.get("job")):
+        if kind is TrackKind.NODE and not (filters.search or any(filters.job[:1])):
             tracks = {
                 each.name: Track(kind, each.name) for each in self._context.surroundings(request).members
             } | tracks
-        only = "" if kind is TrackKind.JOB else request.query.get(kind, "")
+        only = {TrackKind.NODE: filters.node, TrackKind.GROUP: filters.group}.get(kind, "")
         names = sorted(name for name in tracks if only in ("", name))
-        page = [tracks[name] for name in names[offset : offset + limit]]
+        page = [tracks[name] for name in names[query.offset : query.offset + query.limit]]
         forecast = await done(outlook.forecast(page, axis.start, axis.end, axis.cell))
         rows: list[TimelineRowShape] = []
         left = MAX_RUNS
@@ -120,23 +152,35 @@ class TimelineRoutes:
         response.enable_compression()
         return response
 
-    @needs(Need.VIEW)
-    async def overlaps(self, request: web.Request) -> web.Response:
-        outlook = self._outlook(request)
-        axis = _axis(request, outlook.now)
-        jobs = await self._overlap_turns.done(self._chosen(request, outlook))
-        return answer(request, await self._overlaps(outlook, jobs, axis))
+    @route("GET /v1/timeline/overlaps", Need.VIEW, documented=_DOCUMENTED)
+    async def coming_overlaps(
+        self,
+        request: web.Request,
+        period: _AxisParameters,
+        kind: Deferred[_RowKind],
+        filters: Deferred[_TimelineFilters],
+    ) -> ComingOverlapsShape:
+        """Where jobs will overlap if they take their usual time.
 
-    @needs(Need.VIEW)
-    async def preview(self, request: web.Request) -> web.Response:
-        body = await json_object(request)
-        if unknown := unknown_fields(_Rescheduling, body):
-            raise SpecError(unknown)
-        wish, before = validated(_Rescheduling, body), self._outlook(request)
-        axis = _axis(request, before.now)
-        if (old := before.jobs.get(wish.job)) is None:
-            raise no_job(wish.job)
-        job = _wished(old, wish)
+        The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
+        outlook = self._outlook(request)
+        axis = _axis(period, outlook.now)
+        jobs = await self._overlap_turns.done(self._chosen(request, outlook, kind(), filters()))
+        return await self._overlaps(outlook, jobs, axis)
+
+    @route("POST /v1/timeline/preview", Need.VIEW, errors=[404])
+    async def preview_timeline(
+        self, request: web.Request, body: _ReschedulingBody, period: _AxisParameters
+    ) -> TimelinePreviewShape:
+        """Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
+
+        body: Either `fire` and `to`, or `schedule`.
+        200: The job with the new schedule."""
+        before = self._outlook(request)
+        axis = _axis(period, before.now)
+        if (old := before.jobs.get(body.job)) is None:
+            raise no_job(body.job)
+        job = _wished(old, body)
         after = dataclasses.replace(before, jobs={**before.jobs, job.name: job})
         track = Track(TrackKind.JOB, job.name, jobs={job.name: True})
         forecast = await self._row_turns.done(after.forecast([track], axis.start, axis.end, axis.cell))
@@ -148,7 +192,7 @@ class TimelineRoutes:
             before=await self._overlaps(before, track.jobs, axis),
             after=await self._overlaps(after, track.jobs, axis),
         )
-        return answer(request, shape)
+        return shape
 
     def _outlook(self, request: web.Request) -> Outlook:
         mirror = self._mirror
@@ -158,15 +202,17 @@ class TimelineRoutes:
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
             places={name: stored.value.max for name, stored in mirror.concurrency_groups.items()},
-            now=self._services.now(),
+            now=self._now(),
         )
 
-    def _chosen(self, request: web.Request, outlook: Outlook) -> Work[dict[str, Job]]:
+    def _chosen(
+        self, request: web.Request, outlook: Outlook, kind: TrackKind, filters: _TimelineFilters
+    ) -> Work[dict[str, Job]]:
         """Return the jobs that the query asks for, by name. On a node's own row, past runs of any job count."""
-        names = set(request.query.getall("job", ())) - {""}
-        node = "" if _kind(request) is TrackKind.NODE else request.query.get("node", "")
+        names = set(filters.job) - {""}
+        node = "" if kind is TrackKind.NODE else filters.node
         jobs: dict[str, Job] = {}
-        for stored in selected(request, self._context):
+        for stored in filters.select(request, self._context):
             job = outlook.jobs.get(stored.value.name)
             if job and (not names or job.name in names) and (not node or node in outlook.homes(TrackKind.NODE, job)[0]):
                 jobs[job.name] = job
@@ -205,21 +251,13 @@ class TimelineRoutes:
 # ---- Requests.
 
 
-def _kind(request: web.Request) -> TrackKind:
-    text = request.query.get("by", "")
-    try:
-        return TrackKind(text or TrackKind.JOB)
-    except ValueError:
-        raise invalid(("by", f"must be job, node or group, not {text[:40]!r}")) from None
-
-
-def _axis(request: web.Request, now: int) -> Axis:
+def _axis(period: _AxisParameters, now: TimeNs) -> Axis:
     """Read the period, and into how many cells it is divided. Raises Problem 400."""
-    start = time(request, "from", None) or now - DAY // 4
-    end = time(request, "to", None) or min(start + DAY, END)
+    start = period.start or now - DAY // 4
+    end = period.end or min(start + DAY, END)
     if not MINUTE <= end - start <= MAX_DAYS * DAY:
         raise invalid(("to", f"must be from a minute to {MAX_DAYS} days after {rfc3339(start)}"))
-    return Axis(start, end, (end - start) // integer(request, "cells", 500, least=10, most=MAX_CELLS))
+    return Axis(start, end, (end - start) // period.cells())
 
 
 def _wished(job: Job, wish: _Rescheduling) -> Job:

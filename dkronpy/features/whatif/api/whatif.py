@@ -4,37 +4,36 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, cast
+from typing import Annotated, Any, Final, cast
 
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.base.access import needs
 from dkronpy.api.base.context import Context
 from dkronpy.api.base.job_json import unhurried
-from dkronpy.api.base.requests import as_object, decode, read_body
-from dkronpy.api.base.responses import answer
+from dkronpy.api.base.parameters import InBody
+from dkronpy.api.base.requests import as_object
+from dkronpy.api.base.responses import parse_field
+from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.turns import Turns
-from dkronpy.api.jobs.apply import checked_jobs, with_calendars
-from dkronpy.api.jobs.validation import MAX_BODY, MAX_ERRORS
+from dkronpy.api.jobs.apply import BULK_SCHEMAS, checked_jobs, read_bulk_json, with_calendars
+from dkronpy.api.jobs.validation import MAX_ERRORS
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.unknown_fields import unknown_fields
 from dkronpy.core.planner.placement.targeting import expected
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.base import END
 from dkronpy.core.schedule.zones import with_offsets, zone
 from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
-from dkronpy.features.whatif.api.whatif_shapes import BusiestShape, busiest_shape, whatif_shape
+from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.features.whatif.api.whatif_shapes import BusiestShape, WhatIfShape, busiest_shape, whatif_shape
 from dkronpy.features.whatif.forecast.absences import Absence, Fleet
 from dkronpy.features.whatif.forecast.courses import Effect
 from dkronpy.features.whatif.forecast.prospect import Prospect, Scenario
 from dkronpy.features.whatif.model import WhatIfRequest
 
-_DAY: Final = 86_400 * SECOND
 DEFAULT_DAYS: Final = 31
 MAX_DAYS: Final = 366
 PATIENCE: Final = 8.0
@@ -42,23 +41,32 @@ PATIENCE: Final = 8.0
 PATIENCE_WITH_OTHERS: Final = 2.0
 """For how many seconds those of all other jobs are, which only the busiest minutes need."""
 _TIMING: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
+_SCHEMAS: Final = BULK_SCHEMAS | {"away.nodes": {"minItems": 1}}
+_WhatIfBody = Annotated[object, InBody(WhatIfRequest, read_bulk_json, required=True, strict=True, adjust=_SCHEMAS)]
 
 
-class WhatIfRoutes:
+class WhatIfRoutes(ContextResource, tag="jobs"):
     def __init__(self, context: Context) -> None:
-        self._context = context
-        self._services = context.services
+        super().__init__(context)
         self._turns = Turns()
 
-    def routes(self) -> list[web.RouteDef]:
-        return [web.post("/v1/whatif", self.ask)]
+    @route("POST /v1/whatif", Need.VIEW)
+    async def what_if(self, request: web.Request, body: _WhatIfBody) -> WhatIfShape:
+        """Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
 
-    @needs(Need.VIEW)
-    async def ask(self, request: web.Request) -> web.Response:
-        question = _question(as_object(decode(await read_body(request.clone(client_max_size=MAX_BODY)))))
+        All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
+
+        jobs: New jobs and new versions.
+        calendars: New calendars and new versions, by name. As in `PUT /v1/calendars/{calendar}`.
+        timezone: The zone of the jobs that have none, in place of the servers'.
+        away: Nodes that are out of service. By default from the start of the period, and for good.
+        from: The default and the earliest is now.
+        to: At most 366 days after `from`. By default 31 days after it, or at the end of `away` if that is later.
+        busiest: How many of the busiest minutes to return."""
+        question = _question(as_object(body))
         members = self._members(request)
-        start, end = _period(question, self._services.now())
-        fleet = Fleet(members, self._services.mirror.drains, _absences(question, members, start, end))
+        start, end = _period(question, self._now())
+        fleet = Fleet(members, self._mirror.drains, _absences(question, members, start, end))
         before, after = await self._scenarios(request, question)
         prospect = Prospect(before, after, fleet, start, end)
         jobs = await self._turns.done(prospect.jobs(_patience(request, PATIENCE)))
@@ -68,11 +76,11 @@ class WhatIfRoutes:
             counting = prospect.busiest(question.busiest, _patience(request, PATIENCE_WITH_OTHERS))
             busiest = busiest_shape(*await self._turns.done(counting))
         shaping = whatif_shape(before, after, (start, prospect.end, end), jobs, dependents, busiest)
-        return answer(request, await self._turns.done(shaping))
+        return await self._turns.done(shaping)
 
     def _members(self, request: web.Request) -> Sequence[Member]:
         """Return the nodes that the caller may see, and those on which their stored jobs run all the same."""
-        members, seen = self._services.cluster.members(), self._context.surroundings(request).members
+        members, seen = self._cluster.members(), self._context.surroundings(request).members
         if len(seen) == len(members):
             return members
         jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
@@ -126,10 +134,7 @@ def _question(body: dict[str, Any]) -> WhatIfRequest:
         body["away"] = [_with_times(each, f"away.{index}.") for index, each in enumerate(away)]
     question = validated(WhatIfRequest, _with_times(body, ""))
     if question.timezone:
-        try:
-            zone(question.timezone)
-        except ScheduleError as error:
-            raise SpecError([("timezone", str(error))]) from None
+        parse_field("timezone", zone, question.timezone)
     return question
 
 
@@ -148,10 +153,10 @@ def _period(question: WhatIfRequest, now: int) -> tuple[int, int]:
     """Return the period (ns). It begins no earlier than the next second, and by default includes the absences. Raises
     SpecError."""
     start = max(question.start or 0, now - now % SECOND + SECOND)
-    latest = min(start + MAX_DAYS * _DAY, END)
+    latest = min(start + MAX_DAYS * DAY, END)
     end = question.end
     if end is None:
-        end = min(max([start + DEFAULT_DAYS * _DAY, *(each.end or 0 for each in question.away)]), latest)
+        end = min(max([start + DEFAULT_DAYS * DAY, *(each.end or 0 for each in question.away)]), latest)
     if end <= start:
         raise SpecError([("to", f"must be after {rfc3339(start)}: the period lies in the future")])
     if end > latest:

@@ -1,0 +1,192 @@
+"""Declares routes and calls their handlers. `.ci/route_schemas.py` writes openapi.yaml from the same declarations.
+
+A handler is a method of a `Resource` with the decorator `route`. Its arguments after `request` have the types of
+`parameters.py` and `query.py`, or are structs that group query parameters. They are read in order, so the first invalid
+argument is the error. The handler returns a JSON value, a response, or None for 204. Its name is the operation id. Its
+docstring is for users: a summary, further paragraphs, and `NAME: text` for a parameter, a body's field or a status."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cache, partial
+from typing import Any, ClassVar, NamedTuple, TypeVar, cast, get_args, get_origin, get_type_hints
+
+from aiohttp import web
+from aiohttp.typedefs import Handler
+
+from dkronpy.api.base.access import needs
+from dkronpy.api.base.context import Context
+from dkronpy.api.base.describe import Doc, HttpHeader
+from dkronpy.api.base.idempotency import once
+from dkronpy.api.base.parameters import InBody, InPath
+from dkronpy.api.base.query import InQuery, Named
+from dkronpy.api.base.responses import JsonResponse, answer, parse_field
+from dkronpy.core.model.auth.roles import Need
+from dkronpy.core.model.records import Deed
+from dkronpy.core.model.unknown_fields import check_names, unknown_fields
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import SpecError, validated
+
+_Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[object]])
+_Reader = Callable[[web.Request], Any]
+
+
+@dataclass(eq=False, repr=False)
+class route:  # in lower case, because it is a decorator
+    """Declares that a method handles the requests to an `endpoint` such as `GET /v1/jobs/{job}`."""
+
+    endpoint: str
+    permission: Need
+    status: int = 200
+    errors: Collection[int] = ()
+    """The error statuses besides those that follow from the permission, the arguments and `replay`."""
+    responses: Mapping[int, Any] | None = None
+    """The types of the responses that are neither the handler's result nor a problem document, by status."""
+    headers: Collection[HttpHeader] = ()
+    """The request headers that the handler reads."""
+    replay: Callable[[Any, web.Request, Deed], web.Response] | None = None
+    """The method that responds instead of the handler when a request is repeated with its `Idempotency-Key`."""
+    allow_head: bool = True
+    operation_id: str = ""
+    tag: str = ""
+    documented: Collection[str] | None = None
+    """The query parameters that openapi.yaml lists, if not all."""
+
+    def __call__(self, handler: _Handler) -> _Handler:
+        vars(handler)["routes"] = (self, *getattr(handler, "routes", ()))
+        return handler
+
+
+class HandlerArgument(NamedTuple):
+    """An argument of a handler, or a field of a struct that groups query parameters."""
+
+    name: str
+    key: str
+    """The name in the path or the query."""
+    value_type: Any
+    source: InPath | InQuery | InBody | None
+    """Where the value comes from; None for a struct of query parameters."""
+    description: str
+    default: Any
+    deferred: bool
+
+
+def inspect_arguments(target: Callable[..., object], path: str = "") -> Iterator[HandlerArgument]:
+    """Yield the arguments of a handler for this path, or the fields of a struct of query parameters."""
+    hints = get_type_hints(target, include_extras=True)
+    placeholders = iter(re.findall(r"\{(\w+)", path))
+    for name, parameter in inspect.signature(target).parameters.items():
+        if name in ("self", "request"):
+            continue
+        hint: object = hints[name]
+        while get_origin(hint) in (Callable, Awaitable):
+            hint = cast("object", get_args(hint)[-1])
+        parts: tuple[Any, ...] = get_args(hint) or (hint,)
+        value_type, *annotations = parts
+        notes: dict[type, Any] = {type(note): note for note in annotations}
+        key: str = next(placeholders, "") if InPath in notes else notes.get(Named, Named(name)).name
+        if key:  # A handler with several routes may have an argument that only some of its paths fill.
+            source = notes.get(InPath) or notes.get(InQuery) or notes.get(InBody)
+            text: str = notes.get(Doc, Doc("")).text
+            yield HandlerArgument(name, key, value_type, source, text, parameter.default, hint is not hints[name])
+
+
+def _read_query(key: str, source: InQuery, default: object, request: web.Request) -> object:
+    # Most requests have no query, and aiohttp would build an empty one.
+    if "?" not in request.raw_path or (value := source.get(request, key)) is None:
+        return default
+    return value if source.parse is None else parse_field(key, source.parse, value)
+
+
+async def _read_document(record: type[Document], body: InBody, request: web.Request) -> Document:
+    data = await body.read(request)
+    if body.strict and (unknown := unknown_fields(record, data)):
+        raise SpecError(unknown)
+    if body.no_synonyms:
+        check_names(data, body.no_synonyms)
+    return validated(record, data)
+
+
+class Resource:
+    """A group of routes. openapi.yaml lists them under the class's `tag`, and leaves out a class without one."""
+
+    tag: ClassVar[str]
+    _context: Context
+    """Set by `ContextResource`. Other resources can't use `replay` or `InPath.load`."""
+
+    def __init_subclass__(cls, tag: str = "") -> None:
+        cls.tag = tag
+
+    @classmethod
+    def declarations(cls) -> list[tuple[route, Callable[..., Awaitable[object]]]]:
+        """Return the class's routes, each with its handler."""
+        return [(declared, member) for member in vars(cls).values() for declared in getattr(member, "routes", ())]
+
+    def routes(self) -> Iterator[web.RouteDef]:
+        for declared, handler in self.declarations():
+            method, path = declared.endpoint.split()
+            serve = self._bind(handler, path, declared.status)
+            if declared.replay is not None:
+                serve = once(self._context, serve, partial(declared.replay, self))
+            options = {"allow_head": declared.allow_head} if method == "GET" else {}
+            yield web.route(method, path, needs(declared.permission)(serve), **options)
+
+    def _bind(self, handler: Callable[..., Awaitable[object]], path: str, status: int) -> Handler:
+        """Return an aiohttp handler that reads the arguments, calls `handler` and encodes its result."""
+
+        @cache  # The first request inspects the signature, so that a server's start doesn't pay for all routes.
+        def readers() -> list[tuple[str, _Reader, bool]]:
+            return [
+                (each.name, self._make_reader(each), isinstance(each.source, InBody) and not each.deferred)
+                for each in inspect_arguments(handler, path)
+            ]
+
+        async def serve(request: web.Request) -> web.StreamResponse:
+            arguments: dict[str, object] = {}
+            for name, read, is_async in readers():
+                arguments[name] = await read(request) if is_async else read(request)
+            result = await handler(self, request, **arguments)
+            if type(result) is JsonResponse or isinstance(result, web.StreamResponse):  # The first test is faster.
+                return result
+            return web.Response(status=204) if result is None else answer(request, result, status=status)
+
+        return serve
+
+    def _make_reader(self, argument: HandlerArgument) -> _Reader:
+        """Return the function that reads an argument from a request."""
+        key = argument.key
+        if argument.deferred:
+            read = self._make_reader(argument._replace(deferred=False))
+            return lambda request: partial(read, request)
+        match source := argument.source:
+            case InPath(load=load):
+                if load is None:
+                    return lambda request: request.match_info[key]
+                return lambda request: load(self._context, request, request.match_info[key])
+            case InQuery():
+                default = source.missing if argument.default is inspect.Parameter.empty else argument.default
+                return partial(_read_query, key, source, default)
+            case InBody():
+                return partial(_read_document, argument.value_type, source) if source.schema is None else source.read
+            case None:
+                fields = {field.name: self._make_reader(field) for field in inspect_arguments(argument.value_type)}
+                return lambda request: argument.value_type(**{name: read(request) for name, read in fields.items()})
+
+
+@dataclass
+class ContextResource(Resource):
+    """A resource that uses the server's services. A subclass that needs more is a dataclass with further fields."""
+
+    _context: Context
+
+    def __post_init__(self) -> None:
+        self._services = services = self._context.services
+        self._mirror = services.mirror
+        self._catalog = services.catalog
+        self._auditor = services.catalog.auditor
+        self._cluster = services.cluster
+        self._settings = services.settings
+        self._now = services.now
