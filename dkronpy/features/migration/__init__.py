@@ -1,13 +1,12 @@
-"""Moves jobs here from other schedulers. `sources/` has a folder for each of them.
+"""Migrates jobs to this cluster from other schedulers. `sources/` has a folder for each of these old schedulers.
 
-A source's `importer.py` reads the old jobs, and `importer/plan.py` plans how to write them to a server. While they are
-shadows, `cutover/observer.py` on the leader asks for their old runs, and `compare/` matches those with the fires here.
-For `dkron take`, `store/moves.py` stores the request, and `cutover/switcher.py` commits a revision under which the
-job's fires wait. `cutover/asking.py` sends a question in each node's session. The node checks its limits and its start
-lease (`cluster/node/answering.py`), and calls the source's `driver.py` in a child process. The driver stops the job and
-returns the time of the cut. `model/switching.py` makes backdated revisions of it, which the leader adopts like any
-edit.
+A source's `importer.py` reads the old jobs, and `importer/plan.py` plans how to write them to a server. A job can begin
+as a shadow, whose fires are recorded but start nothing. `cutover/observer.py` on the leader then collects the old
+scheduler's runs, and `compare/` matches them with the fires.
 
-A server that starts in a data directory of Dkron takes a shorter route before it is ready. `sources/dkron/data/` reads
-the snapshot and the log, `takeover.py` offers them in the store, and `model/takeover.py` picks the server that converts
-and writes the jobs."""
+`dkron take` starts the cutover, after which this cluster runs the job. `store/moves.py` stores the request, and
+`cutover/switcher.py` commits a revision of the job under which its fires wait. `cutover/asking.py` sends a request to
+each node, which calls the source's `driver.py` in a child process (`cluster/node/answering.py`). The driver stops the
+old job and returns the cutover time. `model/switching.py` turns that time into backdated revisions of the job.
+
+A server that starts in a data directory of Dkron imports it before becoming ready: see `takeover.py`."""

@@ -33,13 +33,13 @@ class MigrationFeature(Feature):
         self.moves = Moves(catalog.store, mirror, host.now)
         self.comparisons = Comparisons(catalog.store, mirror, host.now, host.history, catalog.jobs)
         self.mover = Mover(host, self.comparisons)
-        self._successor = Successor(host.settings(), catalog, host.history, host.members, host.waiting)
-        self._successor.check_addresses()
+        self._takeover = Successor(host.settings(), catalog, host.history, host.members, host.waiting)
+        self._takeover.check_addresses()
         mirror.subscribe(self._yield_to_takeover, TAKEOVER)
 
         self.api_hooks = [MigrationHooks(mirror)]
         self.term_tasks = [partial(MovingTask, self.mover)]
-        self.checks = migration_checks(host, self.comparisons, self._successor)
+        self.checks = migration_checks(host, self.comparisons, self._takeover)
         self.lanes[PATH] = self.mover.handler()
 
     def routes(self, context: Context) -> Iterable[Resource]:
@@ -49,15 +49,15 @@ class MigrationFeature(Feature):
         yield CrontabRoutes(context, read_pasted)
 
     async def ready(self) -> None:
-        await self._successor.run()
+        await self._takeover.run()
 
     def hindrance(self) -> str | None:
-        return self._successor.hindrance()
+        return self._takeover.hindrance()
 
     def warnings(self) -> Sequence[str]:
-        return self._successor.warnings()
+        return self._takeover.warnings()
 
     def _yield_to_takeover(self, _: Sequence[Change]) -> None:
-        """Give up the lead of an empty cluster when another server brings Dkron's jobs."""
+        """Resign as the leader of an empty cluster when another server is about to import Dkron's jobs."""
         if self.hindrance():
             self._host.resign()

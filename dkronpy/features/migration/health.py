@@ -1,4 +1,6 @@
-"""The alarms about jobs that move here from other schedulers."""
+"""Defines the health checks for jobs that are migrated from other schedulers.
+
+A cutover moves a job from its old scheduler to this cluster, or back. The job doesn't run until the cutover ends."""
 
 from __future__ import annotations
 
@@ -16,10 +18,10 @@ from dkronpy.features.migration.takeover import Successor
 
 STUCK: Final = 120.0
 FIRST_LOOK: Final = 10.0
-"""Seconds within which a new leader has read the comparisons with the old schedulers."""
+"""The delay gives a new leader time to read the stored comparisons with the old schedulers."""
 
 
-def migration_checks(host: Host, comparisons: Comparisons, successor: Successor) -> list[HealthCheck]:
+def migration_checks(host: Host, comparisons: Comparisons, takeover: Successor) -> list[HealthCheck]:
     def running_twice() -> dict[str, Fault]:
         names = comparisons.running_twice() if host.leading() else ()  # only the leader has read the comparisons
         return {"twice": doubled_jobs(names)} if names else {}
@@ -37,7 +39,7 @@ def migration_checks(host: Host, comparisons: Comparisons, successor: Successor)
         ),
         NodeCheck(
             name="dkron",
-            probe=successor.faults,
+            probe=takeover.faults,
             one="{node} sees nodes that still run Dkron",
             several="Some nodes still run Dkron",
             repaired="No node runs Dkron any more",
@@ -46,12 +48,12 @@ def migration_checks(host: Host, comparisons: Comparisons, successor: Successor)
     ]
 
 
-def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
-    """Return a fault while the fires of jobs wait for the end of a switch."""
+def switch_faults(migrations: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
+    """Return a fault if any job's fires are waiting for a cutover to end."""
     stuck = [
-        f"{job.name}: {'it waits for --done' if move.switch.by_hand else move.switch.waiting or 'no answer yet'}"
-        for job, move in moves
-        if job.waits and move.switch is not None
+        f"{job.name}: {'it waits for --done' if cutover.by_hand else cutover.waiting or 'no answer yet'}"
+        for job, migration in migrations
+        if job.waits and (cutover := migration.switch) is not None
     ]
     if not stuck:
         return {}
@@ -61,7 +63,7 @@ def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
 
 
 def doubled_jobs(names: Sequence[str]) -> Fault:
-    """Return the fault that the old schedulers still run these jobs, which were taken from them."""
+    """Return the fault for jobs that their old schedulers still run after the cutover."""
     return Fault(
         "Jobs run twice: here and at their old scheduler.",
         f"It runs these again, although they were taken from it: {some(names, NAMED_DOUBLED)}. Stop them there, and "

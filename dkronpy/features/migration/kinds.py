@@ -1,4 +1,4 @@
-"""The records that a migration keeps in the store."""
+"""Declares the kinds of records that the migration from other schedulers keeps in the store."""
 
 from __future__ import annotations
 

@@ -1,18 +1,19 @@
-"""A server's part in moving jobs here from other schedulers."""
+"""Runs a server's background work for jobs that are migrated from other schedulers.
+
+The leader polls these old schedulers and carries out cutovers. Any server can request an immediate poll (refresh)."""
 
 from __future__ import annotations
 
 import asyncio
-import logging
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
-from aiohttp import web
 
 from dkronpy.cluster.leader.resources import Term, TermTask
-from dkronpy.cluster.rpc.channel import MAX_FRAME, ChannelError, answer, one_by_one
 from dkronpy.cluster.rpc.dialer import answered_within
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.features.feature import Host
 from dkronpy.features.migration.cutover.asking import Asker
@@ -22,24 +23,24 @@ from dkronpy.features.migration.kinds import MOVES
 from dkronpy.features.migration.store.comparisons import Comparisons
 from dkronpy.util.tasks import needed
 
-log = logging.getLogger(__name__)
-
 PATH: Final = "/lanes/refresh"
-KIND: Final = "refresh"
 WITHIN: Final = LOOKING + 5.0
-"""Seconds that a refresh may take."""
 
 
 class Refreshed(msgspec.Struct, frozen=True):
-    """The leader's reply to a server that wants a look at the old schedulers, and has sent its mirror's revision."""
+    """The leader's response to a refresh. The request consists of the store revision that the caller has seen."""
 
     lacking: str
+    """The reason why the poll is incomplete, or ""."""
     revision: int
-    """The store has the look's results from this revision on."""
+    """The store revision that contains the poll's results."""
+
+
+_ENDPOINT: Final = RpcEndpoint(PATH, request_type=int, response_type=Refreshed)
 
 
 class Mover:
-    """Watches the old schedulers and switches jobs while this server leads. Otherwise it asks the leader to look."""
+    """Polls the old schedulers and cuts jobs over while this server leads, and forwards refreshes otherwise."""
 
     def __init__(self, host: Host, comparisons: Comparisons) -> None:
         self._host = host
@@ -48,12 +49,10 @@ class Mover:
         self._comparisons = comparisons
         self._observer: Observer | None = None
 
-    # ---- the leader's tasks
-
     async def lead(self, term: Term) -> None:
-        """Do the leader's tasks until cancelled. A standby has none."""
+        """Run the leader's tasks until cancelled. The leader of a standby cluster does nothing."""
         if self._host.held():
-            await asyncio.Event().wait()  # a new role brings a new leader
+            await asyncio.Event().wait()  # promoting the standby starts a new term, and so a new call
         resources, ask = term.resources, Asker(term.questions, term.epoch.node).ask
         self._observer = Observer(self._mirror, self._comparisons, ask, resources.members, resources.now)
         tasks = [self._observer.run, Switcher(resources.catalog, ask, resources.members).run]
@@ -64,11 +63,8 @@ class Mover:
         finally:
             self._observer = None
 
-    # ---- a look at the old schedulers on request
-
     async def refresh(self) -> str:
-        """Have the leader look now, and wait until this server knows the results. Return why they are not complete; ""
-        if they are."""
+        """Make the leader poll now, and wait for the results. Return why they are incomplete, or ""."""
         if self._host.held():
             return "this cluster stands by, and asks no old scheduler"
         if not self._mirror.table(MOVES):
@@ -79,54 +75,37 @@ class Mover:
             return "no server leads"
         try:
             async with answered_within(WITHIN, too_old="its release can't ask old schedulers: upgrade it"):
-                reply = await self._ask(leader)
+                reply = await self._request_refresh(leader)
                 await self._mirror.reached(reply.revision)
         except ConnectionError as error:
             return f"the leader {name} has not asked the old schedulers yet: {error}"
         return reply.lacking
 
-    async def _ask(self, leader: Member) -> Refreshed:
+    async def _request_refresh(self, leader: Member) -> Refreshed:
         if leader.name == self._name:
-            return await self._look(self._mirror.revision)
-        return await self._host.dialer.ask(
-            leader.name,
-            leader.tags["rpc_addr"],
-            PATH,
-            self._mirror.revision,
-            kind=KIND,
-            node=self._name,
-            keys=self._host.rpc_keys,
-            reply=Refreshed,
-            longest=MAX_FRAME,
+            return await self._poll(self._mirror.revision)
+        address = leader.tags["rpc_addr"]
+        return await _ENDPOINT.call(
+            self._host.dialer, self._name, self._host.rpc_keys, leader.name, address, self._mirror.revision
         )
 
-    async def _look(self, revision: int) -> Refreshed:
-        """Look at the old schedulers of the jobs that the store had at this revision."""
+    async def _poll(self, revision: int) -> Refreshed:
+        """Poll the old schedulers of all jobs that existed at a store revision."""
         await self._mirror.reached(revision)
-        lacking = CHANGING if self._observer is None else await self._observer.refresh()
-        return Refreshed(lacking, self._mirror.revision)
+        problem = CHANGING if self._observer is None else await self._observer.refresh()
+        return Refreshed(problem, self._mirror.revision)
 
     def handler(self) -> Handler:
-        """Return the handler of `PATH`."""
-
-        async def serve(socket: web.WebSocketResponse) -> None:
-            try:
-                channel = await answer(socket, KIND, self._name, self._host.rpc_keys, int)
-                async with asyncio.timeout(WITHIN + 1), one_by_one(channel) as requests:
-                    async for revision in requests:
-                        channel.send(await self._look(revision))
-            except (ChannelError, OSError) as error:
-                log.debug("a connection about a look at the old schedulers has ended: %s", error)
-
-        return websocket_handler(serve, max_msg_size=MAX_FRAME)
+        """Return the handler for other servers' refresh requests."""
+        return _ENDPOINT.request_handler(self._name, self._host.rpc_keys, self._poll, timeout_seconds=WITHIN + 1)
 
 
+@dataclass(eq=False)
 class MovingTask(TermTask):
-    """The mover's part in one term."""
+    """Runs the migration service for as long as this server is the leader."""
 
-    def __init__(self, mover: Mover, term: Term) -> None:
-        self._mover = mover
-        self._term = term
+    service: Mover
+    term: Term
 
     async def run(self) -> None:
-        await self._mover.lead(self._term)
+        await self.service.lead(self.term)

@@ -1,4 +1,7 @@
-"""Takes over the jobs that Dkron 2 to 4 has left in a server's data directory. Its files are only read."""
+"""Imports the jobs that Dkron 2 to 4 has left in a server's data directory, without changing Dkron's files.
+
+This "takeover" happens once, when the servers start. Each server offers the position of its Raft log in the store, and
+the rules in `model/takeover.py` choose the one server that imports its directory."""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import parse_execution
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import DumpError
 from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.kinds import TAKEOVER
@@ -34,20 +37,17 @@ log = logging.getLogger(__name__)
 
 AUTHOR: Final = "takeover"
 LOOK: Final = 0.1
-"""Seconds between two looks at the other servers' offers."""
 RETRY: Final = 1.0
-"""Seconds until a write that has failed is repeated."""
 MOST_LEFT_OUT: Final = 100
 START_DELAY: Final = 5 * SECOND
-"""A fire that was due this long (ns) before Dkron's last write may not have started yet."""
+"""A fire that was due this shortly before Dkron's last write may not have started yet."""
 PACKAGE_DATA: Final = Path("/dkron.data")
-"""Where the service of Dkron's packages keeps its data."""
+"""The directory in which Dkron keeps its data if it was installed from a system package."""
 DKRON_1_FILE: Final = "dkron.db"
 
 
 class Successor(Writer):
-    """One server's part in the takeover. `members` returns all that gossip knows. `waiting` is set once this
-    server has to wait for others."""
+    """Carries out one server's part of the takeover, and sets `waiting` when it must wait for other servers."""
 
     def __init__(
         self,
@@ -60,18 +60,18 @@ class Successor(Writer):
         super().__init__(catalog.store, catalog.mirror, catalog.now)
         self._settings = settings
         self._name = settings.node_name
-        self._raft = settings.data_dir.absolute() / "raft"
+        self._raft_dir = settings.data_dir.absolute() / "raft"
         self._catalog = catalog
         self._history = history
         self._members = members
-        self._wanted = settings.take_over is not TakeOver.NEVER
-        self._has_data = self._wanted and is_data_dir(settings.data_dir)
+        self._enabled = settings.take_over is not TakeOver.NEVER
+        self._has_data = self._enabled and is_data_dir(settings.data_dir)
         self._waiting = waiting
-        self._newer = ""
+        self._newer_data_warning = ""
         """A warning if Dkron has used the directory since the takeover."""
 
     def check_addresses(self) -> None:
-        """Warn if Dkron's clients and nodes can't reach this server, because it has other defaults."""
+        """Warn if Dkron's clients and nodes can't reach this server, because its default addresses differ."""
         unset = [name for name in ("http_addr", "bind_addr") if name not in self._settings.model_fields_set]
         if self._has_data and unset:
             names = " and ".join(unset).replace("_", "-")
@@ -82,12 +82,11 @@ class Successor(Writer):
         stored = self._mirror.get(TAKEOVER, None)
         return Takeover() if stored is None else stored.value
 
-    async def _change(self, change: Callable[[Takeover], Takeover]) -> None:
-        """Record a step in the takeover of Dkron's data."""
+    async def _update_state(self, change: Callable[[Takeover], Takeover]) -> None:
         await self._update(TAKEOVER, None, lambda old: change(old or Takeover()))
 
     def hindrance(self) -> str | None:
-        """Return why no job may fire yet. A server without data only waits for servers that are alive."""
+        """Return why no job may fire yet, or None. A server without Dkron's data only waits for live servers."""
         state = self._state
         if state.ended or not state.logs:
             return None
@@ -100,56 +99,57 @@ class Successor(Writer):
         """Return once the cluster has Dkron's jobs, or needs none from this server. The mirror must be loaded. Raises
         StartError."""
         data = await self._read() if self._has_data and not self._state.ended else None
-        if data is not None and not data.index:  # it never joined Dkron's cluster, so it can't speak for it
+        if data is not None and not data.index:  # this server never joined Dkron's cluster
             data, self._has_data = None, False
         while True:
             try:
                 if data is not None:
                     await self._offer(data)
                 elif self._name in self._state.logs and not self._state.ended:
-                    await self._change(lambda state: state.without(self._name))
+                    await self._update_state(lambda state: state.without(self._name))
                 break
             except (StoreError, HistoryError) as error:
                 log.warning("can't take over Dkron's jobs; trying again: %s", error)
                 await asyncio.sleep(RETRY)
         if self._has_data and self._state.taker:
-            await self._compare(data)
+            await self._check_for_newer_data(data)
         for warning in self.warnings():
             log.warning("%s", warning)
 
     async def _read(self) -> DkronData:
         try:
-            return await asyncio.to_thread(read_data_dir, self._raft.parent)
+            return await asyncio.to_thread(read_data_dir, self._raft_dir.parent)
         except DumpError as error:
             raise StartError(
                 f"can't take over Dkron's jobs: {error}. To start without this directory, add --take-over=never"
             ) from error
 
     async def _offer(self, data: DkronData) -> None:
-        """Offer this server's log until the takeover has ended, and take it over if it is chosen. The offer is repeated
-        because the server may move to the store of another one."""
-        own, said = RaftLog(data.term, data.index, data.voters), ""
+        """Offer this server's Raft log until the takeover ends, and import the data if this server is chosen."""
+        own_log, last_message = RaftLog(data.term, data.index, data.voters), ""
 
         def offering(state: Takeover) -> Takeover:
             used = any(not job.value.source for job in self._mirror.jobs.values())
             alone = self._settings.take_over is TakeOver.ALONE and not self._is_alive(state.taker)
-            return state.offering(self._name, own, alone=alone, used=used, now=self._catalog.now())
+            return state.offering(self._name, own_log, alone=alone, used=used, now=self._catalog.now())
 
         while not (state := self._state).ended:
+            # The offer is checked in every round, because a starting server may switch to another server's store.
             if offering(state) != state:
-                await self._change(offering)
+                await self._update_state(offering)
             elif state.taker == self._name:
-                await self._take(data, catch_up=state.newest == self._name and not state.awaited)
+                await self._import_data(data, catch_up=state.newest == self._name and not state.awaited)
             else:
-                if said != (said := state.progress()):
-                    log.info("%s", said)
+                if state.progress() != last_message:
+                    last_message = state.progress()
+                    log.info("%s", last_message)
                 self._waiting.set()
                 await asyncio.sleep(LOOK)
 
     # ---- the import
 
-    async def _take(self, data: DkronData, *, catch_up: bool) -> None:
-        """Write the jobs and executions. With `catch_up`, the jobs owe their fires since Dkron stopped."""
+    async def _import_data(self, data: DkronData, *, catch_up: bool) -> None:
+        """Write the jobs and executions. With `catch_up`, the fires since Dkron stopped are still due."""
         jobs = await asyncio.to_thread(mapped, data.dump, now=self._catalog.now())
         backup = JobBackup((job.document for job in jobs if not job.problem), self._mirror)
         since = _unfired_since(data, jobs) if catch_up else {}
@@ -157,20 +157,20 @@ class Successor(Writer):
             await backup.store(self._catalog.jobs, by=AUTHOR, since=since)
         except JobError as error:
             raise StartError(f"jobs have changed during the takeover ({error}): start this server again") from error
-        taken = [job for job in jobs if not job.problem and job.name in backup.jobs]
-        executions = sum([await self._write_executions(job) for job in taken])
+        imported = [job for job in jobs if not job.problem and job.name in backup.jobs]
+        executions = sum([await self._write_executions(job) for job in imported])
         refused = [(job.name, job.problem) for job in jobs if job.problem]
         refused += [(name, str(error)) for name, error in backup.refused]
-        _log_changes(taken, refused)
+        _log_changes(imported, refused)
         left_out = tuple(name for name, _ in refused[:MOST_LEFT_OUT])
-        await self._change(lambda state: replace(state, ended=self._catalog.now(), left_out=left_out))
+        await self._update_state(lambda state: replace(state, ended=self._catalog.now(), left_out=left_out))
         log.info(
             "took over %d of Dkron's %d jobs and %d executions from %s; its files are unchanged",
-            *(len(taken), len(jobs), executions, self._raft),
+            *(len(imported), len(jobs), executions, self._raft_dir),
         )
 
     async def _write_executions(self, job: Mapped) -> int:
-        """Return how many are written."""
+        """Write the job's executions to the history, and return how many were valid."""
         parsed = []
         for execution in job.executions:
             try:
@@ -181,27 +181,27 @@ class Successor(Writer):
             await self._history.write([each for each, _ in parsed], [output for _, output in parsed if output])
         return len(parsed)
 
-    # ---- afterwards
+    # ---- warnings after the takeover
 
-    async def _compare(self, data: DkronData | None) -> None:
-        """Notice if this directory has changes that the one that was taken over lacks, as after going back to Dkron. If
-        a majority took part, entries from before don't count: Dkron never committed them."""
+    async def _check_for_newer_data(self, data: DkronData | None) -> None:
+        """Prepare a warning if this directory is newer than the imported one, as after a return to Dkron."""
         state = self._state
         try:
-            if data is None and (self._raft / "raft.db").stat().st_mtime_ns > state.ended:
-                data = await asyncio.to_thread(read_data_dir, self._raft.parent)
+            if data is None and (self._raft_dir / "raft.db").stat().st_mtime_ns > state.ended:
+                data = await asyncio.to_thread(read_data_dir, self._raft_dir.parent)
         except (DumpError, OSError) as error:
             log.warning("can't tell whether Dkron has run since the takeover: %s", error)
         if data is None or data.index <= state.logs[state.taker].index:
             return
+        # If a quorum offered its logs, extra entries from before the takeover don't count: Dkron never committed them.
         if data.written > state.ended or state.awaited:
-            self._newer = (
-                f"{self._raft} has changes that were not taken over: dkron import dkron {self._raft} --replace "
+            self._newer_data_warning = (
+                f"{self._raft_dir} has changes that were not taken over: dkron import dkron {self._raft_dir} --replace "
                 "imports them"
             )
 
     def faults(self) -> list[str]:
-        """Return a message if nodes have not moved from Dkron. Jobs that also have other nodes don't report that."""
+        """Return a message if some nodes still run Dkron. Jobs that also have other nodes would skip them silently."""
         if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
             return [f"Dkron still runs on {first_names(remaining)}: these nodes get no jobs until you replace it"]
         return []
@@ -209,55 +209,58 @@ class Successor(Writer):
     def warnings(self) -> list[str]:
         """Return warnings about jobs and nodes that have not moved from Dkron."""
         warnings = self.faults()
-        if self._wanted and not self._has_data and not self._mirror.jobs and (elsewhere := self._elsewhere()):
+        is_empty = not self._has_data and not self._mirror.jobs
+        if self._enabled and is_empty and (elsewhere := self._describe_other_data()):
             warnings.append(f"this server has no jobs, and Dkron's are in {elsewhere}")
-        if self._has_data and (leftover := self._leftover()) and is_data_dir(self._raft.parent):
+        if self._has_data and (leftover := self._describe_unimported_data()) and is_data_dir(self._raft_dir.parent):
             warnings.append(f"{leftover}. To end this warning, move that directory away")
         return warnings
 
-    def _elsewhere(self) -> str:
+    def _describe_other_data(self) -> str:
         """Return another place where a Dkron has left its data, and how to import it."""
         hidden = os.path.isdir(PACKAGE_DATA) and not os.access(PACKAGE_DATA, os.X_OK)
         if hidden or is_data_dir(PACKAGE_DATA):
-            return f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft} for this server's user, and start again"
+            return (
+                f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft_dir} for this server's user, and start again"
+            )
         name = next(iter(self._settings.backend_machine), DKRON_1_FILE)
         if not os.path.isfile(name):
             return ""
         file = os.path.abspath(name)  # only now, because the working directory may be deleted
         return f"{file}: dkron import boltdb {file} imports them"
 
-    def _leftover(self) -> str:
-        state, command = self._state, f"dkron import dkron {self._raft}"
+    def _describe_unimported_data(self) -> str:
+        state, command = self._state, f"dkron import dkron {self._raft_dir}"
         if state.ended and not state.taker:
             return f"Dkron's jobs were not taken over, because the cluster has jobs of its own: {command} adds them"
-        if lacking := [name for name in state.left_out if name not in self._mirror.jobs]:
+        if missing := [name for name in state.left_out if name not in self._mirror.jobs]:
             return (
-                f"Dkron's jobs {first_names(lacking)} were not taken over, and don't run: {command} --dry-run says why"
+                f"Dkron's jobs {first_names(missing)} were not taken over, and don't run: {command} --dry-run says why"
             )
-        return self._newer
+        return self._newer_data_warning
 
 
 def _is_dkron(member: Member) -> bool:
     return "rpc_addr" in member.tags and "dkron_version" not in member.tags
 
 
-def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, int]:
-    """Return for each job the time (ns) after which Dkron has started none of its fires. Dkron notes a job's next fire
-    before it starts a run, but not when it skips one."""
+def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, TimeNs]:
+    """Return for each job the time after which Dkron has started none of its fires."""
     since = {}
     for source, job in zip(data.dump.jobs, jobs, strict=True):
         try:
-            ahead = parse_rfc3339(source["next"]) if source.get("next") else 0
-        except ValueError:  # after 2262, so it owes none
+            next_fire = parse_rfc3339(source["next"]) if source.get("next") else 0
+        except ValueError:  # the next fire is after the year 2262, so none is overdue
             continue
-        since[job.name] = max(ahead - 1, data.written - START_DELAY, *(run["group"] or 0 for run in job.executions))
+        # Dkron stores a job's next fire before it starts a run, but not when it skips one, so `next` may be stale.
+        since[job.name] = max(next_fire - 1, data.written - START_DELAY, *(run["group"] or 0 for run in job.executions))
     return since
 
 
-def _log_changes(taken: Sequence[Mapped], refused: Sequence[tuple[str, str]]) -> None:
+def _log_changes(imported: Sequence[Mapped], refused: Sequence[tuple[str, str]]) -> None:
     """Log each difference once, with the jobs that it concerns."""
     changes: dict[str, list[str]] = {}
-    for job in taken:
+    for job in imported:
         for change in job.changes:
             changes.setdefault(change.text, []).append(job.name)
     for text, names in changes.items():

@@ -1,1 +1,1 @@
-"""Compares what a job does here with what its old scheduler did. No I/O, no clock."""
+"""Compares a migrated job's behaviour in this cluster with its runs in the old scheduler, without I/O or a clock."""

@@ -1,4 +1,7 @@
-"""Says where the comparison of a job stands."""
+"""Turns a job's stored comparison with its old scheduler into the status and summary that `dkron compare` shows.
+
+The "sides" are this cluster and the old scheduler. Each machine's scheduler has its own entry in `record.lanes`, which
+comes from polling the node on that machine, or from an uploaded log file (`copied`)."""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.values.units import HOUR, SECOND, show_span
+from dkronpy.core.values.units import HOUR, SECOND, DurationNs, TimeNs, show_span
 from dkronpy.features.migration.compare.causes import REACH
 from dkronpy.features.migration.compare.folding import MAX_LANES
 from dkronpy.features.migration.compare.matching import unpaired
@@ -37,36 +40,37 @@ class ComparisonStatus(StrEnum):
     UNWATCHED = "unwatched"
     """The old scheduler's records can't be read."""
     NO_COUNTERPART = "no_counterpart"
-    """The job is a shadow, but nothing says where its old scheduler has it."""
+    """The job is a shadow (it starts no runs), but is not linked to a job in an old scheduler."""
     WAITING = "waiting"
-    """The sides have not agreed for long enough, or on no fire."""
+    """The sides have not agreed for long enough, or the job has not yet been due on both."""
     GREEN = "green"
 
 
-_ORDER: Final = list(ComparisonStatus)
-_LOUD: Final = (MismatchKind.TWICE, MismatchKind.MISSED)
+_STATUSES_WORST_FIRST: Final = list(ComparisonStatus)
+_SEVERE_KINDS: Final = (MismatchKind.TWICE, MismatchKind.MISSED)
 
 
 @dataclass(frozen=True)
 class Assessment:
-    """`mismatch` is the difference that the summary is about. `agreed` in ns."""
+    """The status of one job's comparison. `mismatch` is the difference that the summary describes."""
 
     status: ComparisonStatus
     summary: str
     mismatch: Mismatch | None = None
-    agreed: int = 0
+    agreed: DurationNs = 0
     tally: Tally = field(default_factory=Tally)
     notes: Sequence[str] = ()
     lanes: dict[str, Lane] = field(default_factory=dict)
-    """Those that count."""
+    """The machines that the assessment is based on."""
     mismatches: Sequence[Mismatch] = ()
-    """Their newest differences, oldest first."""
+    """The newest differences on these machines, oldest first."""
 
     @property
     def rank(self) -> tuple[int, int]:
-        """Sorts the worst first."""
+        """A sort key that puts the worst assessment first."""
         kind = None if self.mismatch is None else self.mismatch.kind
-        return _ORDER.index(self.status), _LOUD.index(kind) if kind in _LOUD else len(_LOUD)
+        kind_rank = _SEVERE_KINDS.index(kind) if kind in _SEVERE_KINDS else len(_SEVERE_KINDS)
+        return _STATUSES_WORST_FIRST.index(self.status), kind_rank
 
 
 NO_COUNTERPART: Final = Assessment(
@@ -75,40 +79,44 @@ NO_COUNTERPART: Final = Assessment(
 
 
 def following(parents: Iterable[Assessment]) -> Assessment:
-    """Return where a dependent job stands: where the worst of its parents does."""
+    """Return the assessment of a dependent job, which has the status of its worst parent."""
     worst = min(parents, key=lambda parent: (parent.rank, parent.agreed), default=None)
     if worst is None:
         return NO_COUNTERPART
     return Assessment(worst.status, "It follows its parents.", agreed=worst.agreed)
 
 
-def assess(job: Job, move: Move, record: ComparisonRecord | None, agreed_for: int, now: int) -> Assessment:
-    """Return where a job without parents stands."""
+def assess(
+    job: Job, migration: Move, record: ComparisonRecord | None, agreed_for: DurationNs, now: TimeNs
+) -> Assessment:
+    """Return the assessment of a job without parents. The sides must agree for the duration `agreed_for`."""
     if record is None or not record.lanes:
-        if now - move.since > HOUR:
-            return Assessment(ComparisonStatus.UNWATCHED, _NO_LOOK)
+        if now - migration.since > HOUR:
+            return Assessment(ComparisonStatus.UNWATCHED, _NOT_POLLED_MESSAGE)
         return Assessment(ComparisonStatus.WAITING, "The old scheduler has not been looked at yet.")
-    lanes, stand_ins = _counted(job, record)
-    lone = [unpaired(half, move.cut) for lane in lanes.values() for half in lane.lone]
-    mismatches = sorted([m for m in (*record.mismatches, *lone) if m.node in lanes], key=lambda m: m.at)
-    differed = max([*(lane.differed for lane in lanes.values()), *(half.at for half in lone)])
+    machines, stand_ins = _select_machines(job, record)
+    lone = [unpaired(unmatched, migration.cut) for machine in machines.values() for unmatched in machine.lone]
+    mismatches = sorted([m for m in (*record.mismatches, *lone) if m.node in machines], key=lambda m: m.at)
+    differed = max([*(machine.differed for machine in machines.values()), *(unmatched.at for unmatched in lone)])
     edited = job.since if record.revision and timing_of(job) != record.timing else record.edited
     since = max(record.since, differed, edited)
-    current = _current(lanes)
-    watched = [lane for lane in current.values() if not lane.absent] or list(current.values())
-    agreed = min(agreed_time(lane, since) for lane in watched)
-    fired = any(lane.matched > since for lane in watched)
-    notes = [REMARKS[remark] for remark in sorted({remark for lane in lanes.values() for remark in lane.remarks})]
-    if not job.shadow and not move.cut:
+    current = _drop_stale_machines(machines)
+    watched = [machine for machine in current.values() if not machine.absent] or list(current.values())
+    agreed = min(agreed_time(machine, since) for machine in watched)
+    fired = any(machine.matched > since for machine in watched)
+    remarks = {remark for machine in machines.values() for remark in machine.remarks}
+    notes = [REMARKS[remark] for remark in sorted(remarks)]
+    if not job.shadow and not migration.cut:
         notes.append("It is no shadow and was never taken, so it runs on both sides.")
     if stand_ins:
         notes.append(f"The records of {', '.join(stand_ins)} stand for a node with another name.")
 
     mismatch = None
     if differed > edited and not (agreed >= agreed_for and fired) and mismatches:
-        mismatch = _headline(mismatches, edited)
-    problem = _problem(job, move, record, current, now, stand_ins=len(stand_ins))
-    mismatch = mismatch or (None if problem else _of_machines(job, move, record, current, len(stand_ins)))
+        mismatch = _pick_main_mismatch(mismatches, edited)
+    problem = _find_problem(job, migration, record, current, now, stand_ins=len(stand_ins))
+    if mismatch is None and not problem:
+        mismatch = _compare_machines(job, migration, record, current, len(stand_ins))
     if mismatch is not None:
         status, summary = ComparisonStatus.DIFFERS, sentence(mismatch)
         notes += [problem] if problem else []
@@ -118,108 +126,113 @@ def assess(job: Job, move: Move, record: ComparisonRecord | None, agreed_for: in
         status = ComparisonStatus.WAITING
         summary = f"No fire on both sides {'since the job was edited' if edited else 'yet'}."
     elif agreed < agreed_for:
-        status, summary = ComparisonStatus.WAITING, f"Has agreed for {_span(agreed)} of {_span(agreed_for)}."
+        status = ComparisonStatus.WAITING
+        summary = f"Has agreed for {_format_span(agreed)} of {_format_span(agreed_for)}."
     else:
-        status, summary = ComparisonStatus.GREEN, f"Has agreed for {_span(agreed)}."
-    return Assessment(status, summary, mismatch, agreed, tally_of(lanes.values(), move.cut), notes, lanes, mismatches)
+        status, summary = ComparisonStatus.GREEN, f"Has agreed for {_format_span(agreed)}."
+    counts = tally_of(machines.values(), migration.cut)
+    return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
 
 
-def agreed_time(lane: Lane, since: int) -> int:
+def agreed_time(machine: Lane, since: TimeNs) -> DurationNs:
     """Return how much of the time after `since` has records on both sides, and is decided."""
     expected = (FireRole.SHADOW, FireRole.BESIDE)
-    until = min([lane.until, *(fire.at for fire in lane.fires if fire.role in expected and not fire.seen)])
-    return max(0, until - since - sum(min(gap.length, gap.until - since) for gap in lane.gaps if gap.until > since))
+    until = min([machine.until, *(fire.at for fire in machine.fires if fire.role in expected and not fire.seen)])
+    return max(0, until - since - sum(min(gap.length, gap.until - since) for gap in machine.gaps if gap.until > since))
 
 
-def tally_of(lanes: Iterable[Lane], cut: int) -> Tally:
-    """Return the sum of the lanes' counts, with the differences whose other half may still come."""
-    lanes = list(lanes)
-    total = Tally(**{name: sum(getattr(lane.tally, name) for lane in lanes) for name in Tally.__struct_fields__})
-    for lane in lanes:
-        for half in lane.lone:
-            total.count(unpaired(half, cut).kind)
+def tally_of(machines: Iterable[Lane], cut: TimeNs) -> Tally:
+    """Return the sum of the machines' counts, including the fires and runs that are still unmatched."""
+    machines = list(machines)
+    total = Tally(**{name: sum(getattr(each.tally, name) for each in machines) for name in Tally.__struct_fields__})
+    for machine in machines:
+        for unmatched in machine.lone:
+            total.count(unpaired(unmatched, cut).kind)
     return total
 
 
-def _is_taken(job: Job, move: Move) -> bool:
-    return move.cut > 0 and not job.shadow
+def _is_cut_over(job: Job, migration: Move) -> bool:
+    return migration.cut > 0 and not job.shadow
 
 
-def _span(ns: int) -> str:
+def _format_span(ns: DurationNs) -> str:
     return show_span(ns // SECOND) if ns >= SECOND else "0s"
 
 
-def _headline(mismatches: Sequence[Mismatch], edited: int) -> Mismatch:
-    """Return the difference that says most. The newest may be just the first half of a fire that is earlier or later,
-    like those before it."""
+def _pick_main_mismatch(mismatches: Sequence[Mismatch], edited: TimeNs) -> Mismatch:
+    """Return the most informative recent difference: a double run if there is one. An unmatched fire or run comes last,
+    because it may yet turn out to be a fire that ran earlier or later."""
     newest = mismatches[-1]
     recent = [m for m in reversed(mismatches) if m.at > max(edited, newest.at - REACH)]
-    halves = (MismatchKind.ONLY_HERE, MismatchKind.ONLY_THERE)
-    return min(recent or [newest], key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in halves and not m.detail))
+    one_sided = (MismatchKind.ONLY_HERE, MismatchKind.ONLY_THERE)
+    return min(
+        recent or [newest], key=lambda m: (m.kind is not MismatchKind.TWICE, m.kind in one_sided and not m.detail)
+    )
 
 
 # ---- Machines.
 
-_NO_LOOK: Final = "Nobody has looked at the old scheduler for an hour: check the job's tags, or use --log."
+_NOT_POLLED_MESSAGE: Final = "Nobody has looked at the old scheduler for an hour: check the job's tags, or use --log."
 
 
-def _counted(job: Job, record: ComparisonRecord) -> tuple[dict[str, Lane], list[str]]:
-    """Return the lanes that count, and the machines in files that have no node of their name. Those replace the nodes
-    on which the job was never seen."""
-    lanes = record.lanes
+def _select_machines(job: Job, record: ComparisonRecord) -> tuple[dict[str, Lane], list[str]]:
+    """Return the machines to assess, and the stand-ins: machines from log files whose names match no node. Stand-ins
+    replace the nodes on which the old job was never found."""
+    machines = record.lanes
     by_name = bool(record.nodes) and not picks(job)
-    stand_ins = [node for node, lane in lanes.items() if by_name and node and lane.copied and not lane.named]
-    unseen = [node for node, lane in lanes.items() if not lane.present]
-    whole = any(lane.copied for lane in lanes.values()) and (not by_name or "" in lanes)
-    if whole or (stand_ins and len(unseen) <= len(stand_ins)):
-        lanes = {node: lane for node, lane in lanes.items() if lane.present} or lanes
-    return lanes, sorted(stand_ins)
+    stand_ins = [node for node, each in machines.items() if by_name and node and each.copied and not each.named]
+    unseen = [node for node, machine in machines.items() if not machine.present]
+    file_covers_all = any(machine.copied for machine in machines.values()) and (not by_name or "" in machines)
+    if file_covers_all or (stand_ins and len(unseen) <= len(stand_ins)):
+        machines = {node: machine for node, machine in machines.items() if machine.present} or machines
+    return machines, sorted(stand_ins)
 
 
-def _current(lanes: dict[str, Lane]) -> dict[str, Lane]:
-    """Return the lanes without those of nodes that are no longer asked."""
-    newest = max((lane.looked for lane in lanes.values() if not lane.copied), default=0)
-    return {node: lane for node, lane in lanes.items() if lane.copied or lane.looked > newest - HOUR}
+def _drop_stale_machines(machines: dict[str, Lane]) -> dict[str, Lane]:
+    """Return the machines without the nodes that are no longer polled."""
+    newest = max((machine.looked for machine in machines.values() if not machine.copied), default=0)
+    return {node: machine for node, machine in machines.items() if machine.copied or machine.looked > newest - HOUR}
 
 
-def _unasked(job: Job, move: Move, record: ComparisonRecord, lanes: dict[str, Lane]) -> list[str]:
-    """Return the job's nodes of whose machines nothing is known."""
-    if picks(job) or not move.counterpart.per_machine or "" in lanes:
+def _unobserved_nodes(job: Job, migration: Move, record: ComparisonRecord, machines: dict[str, Lane]) -> list[str]:
+    """Return the job's target nodes whose machines have not been observed."""
+    if picks(job) or not migration.counterpart.per_machine or "" in machines:
         return []
-    return [node for node in record.nodes if node not in lanes]
+    return [node for node in record.nodes if node not in machines]
 
 
-def _problem(
-    job: Job, move: Move, record: ComparisonRecord, lanes: dict[str, Lane], now: int, *, stand_ins: int
+def _find_problem(
+    job: Job, migration: Move, record: ComparisonRecord, machines: dict[str, Lane], now: TimeNs, *, stand_ins: int
 ) -> str:
     """Return why the old schedulers can't all be watched, or ""."""
-    if troubled := sorted(node for node, lane in lanes.items() if lane.problem):
-        others = f" and {len(troubled) - 1} more" if len(troubled) > 1 else ""
-        where = f" on {troubled[0]}{others}" if troubled[0] else ""
-        return f"Can't be watched{where}: {lanes[troubled[0]].problem.rstrip('.')}."
+    if failing := sorted(node for node, machine in machines.items() if machine.problem):
+        others = f" and {len(failing) - 1} more" if len(failing) > 1 else ""
+        where = f" on {failing[0]}{others}" if failing[0] else ""
+        return f"Can't be watched{where}: {machines[failing[0]].problem.rstrip('.')}."
     if record.crowded:
         return f"At most {MAX_LANES} machines can be watched: name some in the counterpart's nodes."
-    if not _is_taken(job, move) and all(not lane.copied and now - lane.looked > HOUR for lane in lanes.values()):
-        return _NO_LOOK
-    unasked = _unasked(job, move, record, lanes)
-    if len(unasked) > stand_ins and not move.counterpart.nodes:
-        return f"There are no records of {', '.join(unasked[:3])} yet: wait for the next look, or use --log."
+    stale = all(not machine.copied and now - machine.looked > HOUR for machine in machines.values())
+    if stale and not _is_cut_over(job, migration):
+        return _NOT_POLLED_MESSAGE
+    unobserved = _unobserved_nodes(job, migration, record, machines)
+    if len(unobserved) > stand_ins and not migration.counterpart.nodes:
+        return f"There are no records of {', '.join(unobserved[:3])} yet: wait for the next look, or use --log."
     return ""
 
 
-def _of_machines(
-    job: Job, move: Move, record: ComparisonRecord, lanes: dict[str, Lane], stand_ins: int
+def _compare_machines(
+    job: Job, migration: Move, record: ComparisonRecord, machines: dict[str, Lane], stand_ins: int
 ) -> Mismatch | None:
-    """Return a difference between the machines that have the job there and the nodes here."""
-    if _is_taken(job, move):
+    """Return a mismatch if the old scheduler has the job on other machines than this cluster's target nodes."""
+    if _is_cut_over(job, migration):
         return None
-    at = max(lane.until for lane in lanes.values())
-    if all(lane.absent for lane in lanes.values()):
+    at = max(machine.until for machine in machines.values())
+    if all(machine.absent for machine in machines.values()):
         return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.GONE)
-    unasked = _unasked(job, move, record, lanes)
-    if len(unasked) > stand_ins:
-        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, detail=", ".join(unasked[:3]))
-    if len(unasked) < stand_ins:
-        foreign = sorted(node for node, lane in lanes.items() if lane.copied and not lane.named)
+    unobserved = _unobserved_nodes(job, migration, record, machines)
+    if len(unobserved) > stand_ins:
+        return Mismatch(at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, detail=", ".join(unobserved[:3]))
+    if len(unobserved) < stand_ins:
+        foreign = sorted(node for node, machine in machines.items() if machine.copied and not machine.named)
         return Mismatch(at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, detail=", ".join(foreign[:3]))
     return None

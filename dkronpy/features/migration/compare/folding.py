@@ -1,4 +1,7 @@
-"""Folds observations into the record of a comparison."""
+"""Merges observations into the record that compares a migrated job with its old scheduler.
+
+An observation lists the runs that one machine's old scheduler started in a period. `record.lanes` has the state of each
+machine. `store/comparisons.py` calls these functions, and stores the record."""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.values.units import HOUR
+from dkronpy.core.values.units import HOUR, TimeNs
 from dkronpy.features.migration.compare.matching import Matcher
 from dkronpy.features.migration.compare.results import PATIENCE, OwnResults, compare_results, remember
 from dkronpy.features.migration.compare.terms import OwnFire, Terms, timing_of
@@ -18,100 +21,104 @@ MAX_MISMATCHES: Final = 200
 MAX_LANES: Final = 200
 QUIET: Final = HOUR // 4
 """How far a record in the store may be behind while nothing happens."""
-_MAX_TEXT: Final = 300
+_MAX_TEXT_CHARS: Final = 300
 
 
-def admit(record: ComparisonRecord, seen: Observation, now: int, *, copied: bool) -> bool:
-    """Note what an observation says about its scheduler. Return whether its runs are to be folded in. A `copied` one
-    comes from a file, and counts for more than a look that has found nothing."""
-    if seen.node and not copied and "" in record.lanes and not record.lanes[""].present:
-        del record.lanes[""]  # it only said that there was no node to ask
-    lane = record.lanes.get(seen.node)
-    if lane is None and len(record.lanes) >= MAX_LANES:
+def admit(record: ComparisonRecord, observation: Observation, now: TimeNs, *, copied: bool) -> bool:
+    """Record the state of the observed scheduler, and return whether the observation's runs should be merged. An
+    observation from an uploaded file takes precedence over a poll that has found nothing."""
+    if observation.node and not copied and "" in record.lanes and not record.lanes[""].present:
+        del record.lanes[""]  # this placeholder only said that there was no node to ask
+    machine = record.lanes.get(observation.node)
+    if machine is None and len(record.lanes) >= MAX_LANES:
         record.crowded = True
         return False
-    if lane is not None and lane.copied and (seen.problem or seen.absent):
+    if machine is not None and machine.copied and (observation.problem or observation.absent):
         return False
-    if lane is None or (copied and not lane.present):
-        lane = record.lanes[seen.node] = Lane(record.since)
-        record.mismatches = [mismatch for mismatch in record.mismatches if mismatch.node != seen.node]
-    lane.looked = now
-    if seen.problem:
-        lane.problem = seen.problem[:_MAX_TEXT]
+    if machine is None or (copied and not machine.present):
+        machine = record.lanes[observation.node] = Lane(record.since)
+        record.mismatches = [mismatch for mismatch in record.mismatches if mismatch.node != observation.node]
+    machine.looked = now
+    if observation.problem:
+        machine.problem = observation.problem[:_MAX_TEXT_CHARS]
         return False
-    if 0 < seen.until < lane.until:
+    if 0 < observation.until < machine.until:
         return False
-    lane.problem, lane.absent, lane.copied = "", seen.absent, copied
-    lane.present = lane.present or not seen.absent
-    lane.timezone = seen.timezone[:_MAX_TEXT] or lane.timezone
+    machine.problem, machine.absent, machine.copied = "", observation.absent, copied
+    machine.present = machine.present or not observation.absent
+    machine.timezone = observation.timezone[:_MAX_TEXT_CHARS] or machine.timezone
     return True
 
 
-def resumes_at(record: ComparisonRecord, seen: Observation) -> int:
+def resumes_at(record: ComparisonRecord, observation: Observation) -> TimeNs:
     """Return the time after which an observation has something new."""
-    return max(record.lanes[seen.node].until, seen.since)
+    return max(record.lanes[observation.node].until, observation.since)
 
 
-def fold(record: ComparisonRecord, terms: Terms, seen: Observation, fires: Sequence[OwnFire], until: int) -> None:
-    """Fold in an admitted observation up to `until`. `fires` has all fires from `resumes_at` on, and the terms apply to
-    all that time."""
-    lane, start, until = record.lanes[seen.node], resumes_at(record, seen), min(until, seen.until)
+def fold(
+    record: ComparisonRecord, rules: Terms, observation: Observation, fires: Sequence[OwnFire], until: TimeNs
+) -> None:
+    """Merge an accepted observation up to `until`. `fires` must have all of this cluster's fires from `resumes_at` on,
+    and the job must not have been edited in that period."""
+    machine = record.lanes[observation.node]
+    start = resumes_at(record, observation)
+    until = min(until, observation.until)
     if until <= start:
         return
-    if terms.job.since > record.revision and terms.job.handover is None:
-        timing = timing_of(terms.job)
+    if rules.job.since > record.revision and rules.job.handover is None:
+        timing = timing_of(rules.job)
         if record.revision and timing != record.timing:
-            record.edited = terms.job.since
-        record.revision, record.timing = terms.job.since, timing
-    placed = next((fire for fire in reversed(fires) if fire.nodes and start < fire.at <= until), None)
-    if placed is not None and placed.at > record.nodes_at:
-        record.nodes, record.nodes_at = placed.nodes[:MAX_LANES], placed.at
-    matcher = Matcher(terms, lane, seen.node)
-    if start > lane.until or not lane.start:
+            record.edited = rules.job.since
+        record.revision, record.timing = rules.job.since, timing
+    last_with_nodes = next((fire for fire in reversed(fires) if fire.nodes and start < fire.at <= until), None)
+    if last_with_nodes is not None and last_with_nodes.at > record.nodes_at:
+        record.nodes, record.nodes_at = last_with_nodes.nodes[:MAX_LANES], last_with_nodes.at
+    matcher = Matcher(rules, machine, observation.node)
+    if start > machine.until or not machine.start:
         matcher.begin(start)
-    remember(record, seen.node, [run for run in seen.runs if record.since < run.started <= until])
-    matcher.advance(fires, seen.runs, until)
-    _keep(record, matcher)
+    remember(record, observation.node, [run for run in observation.runs if record.since < run.started <= until])
+    matcher.advance(fires, observation.runs, until)
+    _save_mismatches(record, matcher)
 
 
-def fold_results(record: ComparisonRecord, terms: Terms, seen: Observation, own: OwnResults) -> None:
-    """Compare the results that an observation's lane awaits."""
-    matcher = Matcher(terms, record.lanes[seen.node], seen.node)
-    for mismatch in compare_results(record, seen.node, seen.runs, own):
+def fold_results(record: ComparisonRecord, rules: Terms, observation: Observation, own_results: OwnResults) -> None:
+    """Compare the exit codes and outputs that are pending for the observed machine."""
+    matcher = Matcher(rules, record.lanes[observation.node], observation.node)
+    for mismatch in compare_results(record, observation.node, observation.runs, own_results):
         matcher.differ(mismatch)
-    _keep(record, matcher)
+    _save_mismatches(record, matcher)
 
 
-def _keep(record: ComparisonRecord, matcher: Matcher) -> None:
+def _save_mismatches(record: ComparisonRecord, matcher: Matcher) -> None:
     if matcher.mismatches:
         ordered = sorted([*record.mismatches, *matcher.mismatches], key=lambda m: (m.at, m.node, m.kind))
         record.mismatches = ordered[-MAX_MISMATCHES:]
 
 
-def needed_since(record: ComparisonRecord) -> int:
+def needed_since(record: ComparisonRecord) -> TimeNs:
     """Return after which time the old schedulers' runs are still needed. A machine that is far behind the others is not
     waited for, because they would all have to repeat that time."""
-    lanes = [lane for lane in record.lanes.values() if not lane.copied] or list(record.lanes.values())
-    newest = max((lane.until for lane in lanes), default=record.since)
+    machines = [machine for machine in record.lanes.values() if not machine.copied] or list(record.lanes.values())
+    newest = max((machine.until for machine in machines), default=record.since)
     needed = [newest]
-    for lane in (lane for lane in lanes if lane.until >= newest - HOUR):
-        needed.append(lane.until)
-        unfinished = [flight.started for flight in lane.flights if not flight.finished]
-        unfinished += [awaited.started for awaited in lane.awaited if awaited.started]
-        needed += [started - 1 for started in unfinished if started + PATIENCE > lane.until]
+    for machine in (machine for machine in machines if machine.until >= newest - HOUR):
+        needed.append(machine.until)
+        unfinished = [flight.started for flight in machine.flights if not flight.finished]
+        unfinished += [awaited.started for awaited in machine.awaited if awaited.started]
+        needed += [started - 1 for started in unfinished if started + PATIENCE > machine.until]
     return min(needed)
 
 
 def is_news(old: ComparisonRecord | None, new: ComparisonRecord) -> bool:
-    """Whether a record is worth storing. If only time has passed, that is so after `QUIET`, or sooner while the
-    agreement is short."""
+    """Whether a record has changed enough to be written. If only time has passed, it is written every
+    `MAX_RECORD_LAG_NS`, and whenever the time for which the schedulers have agreed has doubled."""
     if old is None or old.lanes.keys() != new.lanes.keys():
         return True
-    for node, lane in new.lanes.items():
+    for node, machine in new.lanes.items():
         before = old.lanes[node]
         agreed = before.until - max(before.start, before.differed, old.edited)
-        if lane.looked - before.looked >= QUIET or lane.until - before.until > min(QUIET, agreed):
+        if machine.looked - before.looked >= QUIET or machine.until - before.until > min(QUIET, agreed):
             return True
-        if msgspec.structs.replace(lane, until=before.until, looked=before.looked) != before:
+        if msgspec.structs.replace(machine, until=before.until, looked=before.looked) != before:
             return True
     return msgspec.structs.replace(new, lanes=old.lanes) != old

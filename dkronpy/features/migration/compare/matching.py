@@ -1,16 +1,18 @@
-"""Matches the fires here with the runs of one old scheduler.
+"""Matches a migrated job's fires (the times at which it is due in this cluster) with the runs of its old scheduler.
 
-Both are taken in the order of their times, and what is undecided stays in the lane. So the result doesn't depend on
-where one observation ends and the next begins."""
+Fires and runs are processed in time order, and undecided ones stay in the stored `MachineComparison`. So the result
+doesn't depend on where one observation ends and the next begins. `model/comparison.py` describes the fields."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+import msgspec
+
 from dkronpy.core.model.job import Concurrency
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
 from dkronpy.features.migration.compare.causes import OF_REASON, REACH, Detective
 from dkronpy.features.migration.compare.terms import OwnFire, Terms
 from dkronpy.features.migration.model.comparison import (
@@ -33,288 +35,295 @@ MAX_OPEN: Final = 200
 """The most fires, and the most runs, that wait for the other side."""
 MAX_FLIGHTS: Final = 10
 FIRST_RUNS: Final = 3
-"""How many runs after a take are compared with the last ones there."""
-_ROUNDING: Final = SECOND // 1000
-_QUEUES: Final = frozenset({Concurrency.QUEUE, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST})
-_WAITS: Final = _QUEUES | {Concurrency.FORBID}
+_ROUNDING_ERROR_NS: Final = MILLISECOND
+_QUEUE_POLICIES: Final = frozenset({Concurrency.QUEUE, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST})
+_NO_OVERLAP_POLICIES: Final = _QUEUE_POLICIES | {Concurrency.FORBID}
 """The policies under which a fire doesn't start on time while an earlier run is in flight."""
-_FAULTS: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED})
+_FAILURE_REASONS: Final = frozenset(
+    {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED}
+)
 """The reasons for which a fire that should have run did not."""
 
 
-def note(lane: Lane, remark: Remark) -> None:
-    lane.remarks = sorted({*lane.remarks, remark})
+def note(machine: Lane, remark: Remark) -> None:
+    machine.remarks = sorted({*machine.remarks, remark})
 
 
 class Matcher:
-    """Changes a lane, and collects the differences that have become certain."""
+    """Updates the comparison of one machine, and collects the differences that have become certain."""
 
-    def __init__(self, terms: Terms, lane: Lane, node: str) -> None:
-        self._terms = terms
-        self._lane = lane
+    def __init__(self, rules: Terms, machine: Lane, node: str) -> None:
+        self._rules = rules
+        self._machine = machine
         self._node = node
-        self._detective = Detective(terms, lane, node)
+        self._causes = Detective(rules, machine, node)
         self.mismatches: list[Mismatch] = []
 
-    def begin(self, start: int) -> None:
-        """Go on at this time, after one without records. What was undecided stays unknown."""
-        lane = self._lane
-        known = min([lane.until, *(fire.at for fire in lane.fires if not fire.seen)])
-        self._gap(known, start)
-        lane.start = lane.until = start
-        edge = list(self._terms.times(start - self._terms.late, start))[-MAX_OPEN:]
-        lane.fires = [OpenFire(at, FireRole.UNRECORDED) for at in edge]
-        lane.runs = []
-        lane.flights = []
-        lane.queued = False
+    def begin(self, start: TimeNs) -> None:
+        """Continue at `start` after a period without records. Undecided fires and runs are dropped."""
+        machine = self._machine
+        known = min([machine.until, *(fire.at for fire in machine.fires if not fire.seen)])
+        self._add_gap(known, start)
+        machine.start = machine.until = start
+        # Runs of the fires just before the start may still arrive, and must not count as differences.
+        earlier_fires = list(self._rules.times(start - self._rules.late, start))[-MAX_OPEN:]
+        machine.fires = [OpenFire(at, FireRole.UNRECORDED) for at in earlier_fires]
+        machine.runs = []
+        machine.flights = []
+        machine.queued = False
 
-    def advance(self, fires: Iterable[OwnFire], runs: Sequence[OldRun], until: int) -> None:
-        """Take in the fires and runs between the lane's end and `until`. Earlier runs may say when they have ended."""
-        lane = self._lane
-        self._land(runs)
+    def advance(self, fires: Iterable[OwnFire], runs: Sequence[OldRun], until: TimeNs) -> None:
+        """Process the new fires and runs up to `until`. Older runs are only used to learn when they ended."""
+        machine = self._machine
+        self._update_run_ends(runs)
+        # The second item sorts a fire before a run with the same time.
         events: list[tuple[int, int, OwnFire | OldRun]] = [
-            *((fire.at, 0, fire) for fire in fires if lane.until < fire.at <= until),
-            *((run.started, 1, run) for run in runs if lane.until < run.started <= until),
+            *((fire.at, 0, fire) for fire in fires if machine.until < fire.at <= until),
+            *((run.started, 1, run) for run in runs if machine.until < run.started <= until),
         ]
         for at, _, event in sorted(events, key=lambda event: event[:2]):
             self._expire(at - 1)
             if isinstance(event, OwnFire):
-                self._fire(event)
+                self._add_fire(event)
             else:
-                self._run(event)
+                self._add_run(event)
         self._expire(until)
-        lane.until = until
+        machine.until = until
 
     def differ(self, mismatch: Mismatch) -> None:
-        """Count a difference."""
-        lane = self._lane
-        lane.tally.count(mismatch.kind)
-        lane.differed = max(lane.differed, mismatch.at)
+        machine = self._machine
+        machine.tally.count(mismatch.kind)
+        machine.differed = max(machine.differed, mismatch.at)
         self.mismatches.append(mismatch)
 
     # ---- Fires and runs arrive.
 
-    def _fire(self, own: OwnFire) -> None:
-        lane = self._lane
-        lane.named = lane.named or self._node in own.nodes
-        role, reason = self._role(own)
-        fire = OpenFire(own.at, role, reason, () if self._node else own.nodes, overlapped=self._busy(own.at))
+    def _add_fire(self, own_fire: OwnFire) -> None:
+        machine = self._machine
+        machine.named = machine.named or self._node in own_fire.nodes
+        role, reason = self._role(own_fire)
+        nodes = () if self._node else own_fire.nodes
+        fire = OpenFire(own_fire.at, role, reason, nodes, overlapped=self._is_busy(own_fire.at))
         if role is FireRole.UNRECORDED:
-            self._gap(max(lane.previous, lane.start), own.at)
-        elif role is FireRole.TAKEN and lane.last_results and lane.first_runs < FIRST_RUNS:
-            lane.first_runs += 1
-            lane.awaited.append(AwaitedResult(own.at, 0, self._node))
+            self._add_gap(max(machine.previous, machine.start), own_fire.at)
+        elif role is FireRole.TAKEN and machine.last_results and machine.first_runs < FIRST_RUNS:
+            machine.first_runs += 1
+            machine.awaited.append(AwaitedResult(own_fire.at, 0, self._node))
         elif role is FireRole.SHADOW:
-            lane.first_runs = 0
-        lane.previous = own.at
-        lane.fires.append(fire)
-        for run in list(lane.runs):
-            if fire in lane.fires and run.node not in fire.seen:
-                lane.runs.remove(run)
+            machine.first_runs = 0
+        machine.previous = own_fire.at
+        machine.fires.append(fire)
+        for run in list(machine.runs):
+            if fire in machine.fires and run.node not in fire.seen:
+                machine.runs.remove(run)
                 self._match(fire, run)
-        if len(lane.fires) > MAX_OPEN:
-            self._close(lane.fires.pop(0))
+        if len(machine.fires) > MAX_OPEN:
+            self._close(machine.fires.pop(0))
 
-    def _role(self, own: OwnFire) -> tuple[FireRole, str]:
-        """Return what a fire means for this lane, and why it is idle."""
-        terms, lane = self._terms, self._lane
-        if not own.recorded:
+    def _role(self, own_fire: OwnFire) -> tuple[FireRole, str]:
+        """Return the role of a fire on this machine, and for `IDLE` the reason why it did not run."""
+        rules, machine = self._rules, self._machine
+        if not own_fire.recorded:
             return FireRole.UNRECORDED, ""
-        if terms.job.handover is not None and self._node in terms.job.handover.elsewhere:
+        if rules.job.handover is not None and self._node in rules.job.handover.elsewhere:
             return FireRole.SHADOW, ""
-        if own.reason:
-            return FireRole.IDLE, own.reason
-        # A log may call its machine by another name than the node has that replaces it.
-        by_name = self._node and own.nodes and not terms.picks and (lane.named or not lane.copied)
-        if by_name and self._node not in own.nodes:
+        if own_fire.reason:
+            return FireRole.IDLE, own_fire.reason
+        # An uploaded log may use a host name that differs from the name of the node on that machine.
+        by_name = self._node and own_fire.nodes and not rules.picks and (machine.named or not machine.copied)
+        if by_name and self._node not in own_fire.nodes:
             return FireRole.IDLE, Reason.NO_TARGET
-        if not own.shadow and terms.move.cut:
+        if not own_fire.shadow and rules.move.cut:
             return FireRole.TAKEN, ""
-        if terms.picks and lane.absent and not lane.present:
+        if rules.picks and machine.absent and not machine.present:
             return FireRole.IDLE, ""
-        return FireRole.SHADOW if own.shadow else FireRole.BESIDE, ""
+        return FireRole.SHADOW if own_fire.shadow else FireRole.BESIDE, ""
 
-    def _run(self, old: OldRun) -> None:
-        lane, run = self._lane, OldStart(old.started, old.node if not self._node else "", old.finished or 0)
-        meant = (old.fire or old.started) + _ROUNDING
-        free = [fire for fire in lane.fires if fire.at <= meant and run.node not in fire.seen]
-        fire = max(free, key=_claim, default=None)
-        self._end_flights(old.started)
+    def _add_run(self, old: OldRun) -> None:
+        machine, run = self._machine, OldStart(old.started, old.node if not self._node else "", old.finished or 0)
+        latest_fire = (old.fire or old.started) + _ROUNDING_ERROR_NS
+        candidates = [fire for fire in machine.fires if fire.at <= latest_fire and run.node not in fire.seen]
+        fire = max(candidates, key=_match_priority, default=None)
+        self._drop_ended_runs(old.started)
         if fire is not None:
             self._match(fire, run)
-        elif lane.queued and old.started - lane.ended <= self._terms.slack:
-            if self._terms.job.concurrency not in _QUEUES:
-                self._differ(old.started, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
+        elif machine.queued and old.started - machine.ended <= self._rules.slack:
+            # The old scheduler has queued a fire, and started it when the previous run ended.
+            if self._rules.job.concurrency not in _QUEUE_POLICIES:
+                self._report(old.started, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
         else:
-            lane.runs.append(run)
-            if len(lane.runs) > MAX_OPEN:
-                self._lone(self._detective.lone_run(lane.runs.pop(0).started))
-        lane.queued = False
+            machine.runs.append(run)
+            if len(machine.runs) > MAX_OPEN:
+                self._add_unmatched(self._causes.lone_run(machine.runs.pop(0).started))
+        machine.queued = False
         if old.running or old.finished is not None:
-            lane.flights = [*lane.flights, run][-MAX_FLIGHTS:]
+            machine.flights = [*machine.flights, run][-MAX_FLIGHTS:]
 
     def _match(self, fire: OpenFire, run: OldStart) -> None:
         if fire.role is FireRole.BESIDE:
-            self._lane.awaited.append(AwaitedResult(fire.at, run.started, self._node or run.node))
+            self._machine.awaited.append(AwaitedResult(fire.at, run.started, self._node or run.node))
         if not fire.seen:
-            self._judge(fire, run)
+            self._count_match(fire, run)
         fire.seen += (run.node,)
         if not run.node:  # there are no other machines to wait for
-            self._lane.fires.remove(fire)
+            self._machine.fires.remove(fire)
 
-    def _judge(self, fire: OpenFire, run: OldStart) -> None:
+    def _count_match(self, fire: OpenFire, run: OldStart) -> None:
         """Count a fire that the old scheduler has run."""
-        terms, lane = self._terms, self._lane
+        rules, machine = self._rules, self._machine
         if fire.role is FireRole.UNRECORDED:
             return
         if fire.role is FireRole.TAKEN:
-            self._differ(fire.at, MismatchKind.TWICE, MismatchCause.STILL_ACTIVE)
+            self._report(fire.at, MismatchKind.TWICE, MismatchCause.STILL_ACTIVE)
         elif fire.role is FireRole.IDLE:
             cause = OF_REASON.get(fire.reason, MismatchCause.UNKNOWN)
-            self._differ(fire.at, MismatchKind.ONLY_THERE, cause, self._node or run.node)
-        elif fire.role is FireRole.SHADOW and terms.job.concurrency in _WAITS and self._overlaps(run):
-            self._differ(fire.at, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
+            self._report(fire.at, MismatchKind.ONLY_THERE, cause, self._node or run.node)
+        elif fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES and self._overlaps(run):
+            self._report(fire.at, MismatchKind.ONLY_THERE, MismatchCause.OVERLAP)
         else:
             delay = run.started - fire.at
-            lane.tally.both += 1
-            lane.tally.once += 0 < terms.move.cut < fire.at
-            lane.matched = max(lane.matched, fire.at)
-            least, most = lane.delays or (delay, delay)
-            lane.delays = min(least, delay), max(most, delay)
-            if terms.interval and delay > SECOND:
-                note(lane, Remark.INTERVAL)
-            elif terms.random:
-                note(lane, Remark.RANDOM_DELAY)
+            machine.tally.both += 1
+            if 0 < rules.move.cut < fire.at:
+                machine.tally.once += 1
+            machine.matched = max(machine.matched, fire.at)
+            least, most = machine.delays or (delay, delay)
+            machine.delays = min(least, delay), max(most, delay)
+            if rules.interval and delay > SECOND:
+                note(machine, Remark.INTERVAL)
+            elif rules.random:
+                note(machine, Remark.RANDOM_DELAY)
 
-    # ---- The time for the other side runs out.
+    # ---- Fires and runs that have waited too long for a match.
 
-    def _expire(self, time: int) -> None:
-        """Decide what has waited long enough by this time, in the order in which it has."""
-        lane, terms = self._lane, self._terms
-        while lane.fires or lane.runs:
-            fire_due = lane.fires[0].at + terms.late if lane.fires else time + 1
-            run_due = lane.runs[0].started + terms.early if lane.runs else time + 1
+    def _expire(self, time: TimeNs) -> None:
+        """Close the fires and runs whose deadline for a match has passed at `time`, earliest deadline first."""
+        machine, rules = self._machine, self._rules
+        while machine.fires or machine.runs:
+            fire_due = machine.fires[0].at + rules.late if machine.fires else time + 1
+            run_due = machine.runs[0].started + rules.early if machine.runs else time + 1
             if min(fire_due, run_due) > time:
                 break
             if fire_due <= run_due:
-                self._close(lane.fires.pop(0))
+                self._close(machine.fires.pop(0))
             else:
-                started = lane.runs.pop(0).started
+                started = machine.runs.pop(0).started
                 # A run on several machines is one difference.
-                lane.runs = [run for run in lane.runs if not run.node or run.started > started + SECOND // 2]
-                self._lone(self._detective.lone_run(started))
-        self._settle(time)
-        self._end_flights(time)
+                machine.runs = [run for run in machine.runs if not run.node or run.started > started + SECOND // 2]
+                self._add_unmatched(self._causes.lone_run(started))
+        self._expire_unmatched(time)
+        self._drop_ended_runs(time)
 
     def _close(self, fire: OpenFire) -> None:
         """Count a fire for which no more runs can come."""
-        terms, lane = self._terms, self._lane
+        rules, machine = self._rules, self._machine
         if fire.seen:
             self._compare_nodes(fire)
-        elif fire.role is FireRole.UNRECORDED or fire.at - terms.early < lane.start:
+        elif fire.role is FireRole.UNRECORDED or fire.at - rules.early < machine.start:
             return
         elif fire.role is FireRole.TAKEN:
-            lane.tally.once += 1
-            lane.matched = max(lane.matched, fire.at)
+            machine.tally.once += 1
+            machine.matched = max(machine.matched, fire.at)
         elif fire.role is FireRole.IDLE:
-            taken = 0 < terms.move.cut < fire.at and not terms.job.shadow
-            if taken and fire.reason in _FAULTS and not lane.absent:
+            is_cut_over = 0 < rules.move.cut < fire.at and not rules.job.shadow
+            if is_cut_over and fire.reason in _FAILURE_REASONS and not machine.absent:
                 cause = OF_REASON.get(fire.reason, MismatchCause.UNKNOWN)
-                self._differ(fire.at, MismatchKind.MISSED, cause, self._node)
-        elif lane.absent:
-            cause = MismatchCause.GONE if lane.present else MismatchCause.NODE_MISSING_THERE
-            self._give_up(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
-        elif fire.overlapped and fire.role is FireRole.SHADOW and terms.job.concurrency in _WAITS:
-            note(lane, Remark.OVERLAP)
+                self._report(fire.at, MismatchKind.MISSED, cause, self._node)
+        elif machine.absent:
+            cause = MismatchCause.GONE if machine.present else MismatchCause.NODE_MISSING_THERE
+            self._count_unmatched(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
+        elif fire.overlapped and fire.role is FireRole.SHADOW and rules.job.concurrency in _NO_OVERLAP_POLICIES:
+            note(machine, Remark.OVERLAP)
         elif fire.overlapped:
-            self._differ(fire.at, MismatchKind.ONLY_HERE, MismatchCause.OVERLAP)
-        elif not (terms.late > terms.slack and fire.at <= terms.move.cut < fire.at + terms.late):
+            self._report(fire.at, MismatchKind.ONLY_HERE, MismatchCause.OVERLAP)
+        elif not (rules.late > rules.slack and fire.at <= rules.move.cut < fire.at + rules.late):
             # Otherwise the old scheduler was stopped before its own time for this fire had come.
-            self._lone(self._detective.lone_fire(fire.at))
+            self._add_unmatched(self._causes.lone_fire(fire.at))
 
     def _compare_nodes(self, fire: OpenFire) -> None:
         """Compare the machines of a fire. If they have no name in common, the sides may just call them differently."""
         if fire.role not in (FireRole.SHADOW, FireRole.BESIDE) or not fire.nodes:
             return
         here, there = set(fire.nodes), set(fire.seen)
-        if len(here) == len(there) and (self._terms.picks or here == there or here.isdisjoint(there)):
+        if len(here) == len(there) and (self._rules.picks or here == there or here.isdisjoint(there)):
             return
         if len(there) >= len(here):
-            self._differ(fire.at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, _some(there - here))
+            self._report(fire.at, MismatchKind.ONLY_THERE, MismatchCause.NODE_MISSING_HERE, _format_nodes(there - here))
         else:
-            self._differ(fire.at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, _some(here - there))
+            self._report(fire.at, MismatchKind.ONLY_HERE, MismatchCause.NODE_MISSING_THERE, _format_nodes(here - there))
 
-    # ---- Halves of a fire that is earlier or later.
+    # ---- Unmatched fires and runs. A pair of them may be one fire that ran earlier or later.
 
-    def _lone(self, new: Mismatch) -> None:
-        lane = self._lane
-        self._settle(new.at)
-        for old in sorted(lane.lone, key=lambda old: abs(old.at - new.at)):
+    def _add_unmatched(self, new: Mismatch) -> None:
+        machine = self._machine
+        self._expire_unmatched(new.at)
+        for old in sorted(machine.lone, key=lambda old: abs(old.at - new.at)):
             fire, run = (new, old) if new.kind is MismatchKind.ONLY_HERE else (old, new)
-            if old.kind is not new.kind and (pair := self._detective.pair(fire, run)) is not None:
-                lane.offset = pair.offset
-                lane.lone = [half for half in lane.lone if half is not old and not self._is_cut_off(half)]
+            if old.kind is not new.kind and (pair := self._causes.pair(fire, run)) is not None:
+                machine.offset = pair.offset
+                others = (each for each in machine.lone if each is not old)
+                machine.lone = [each for each in others if not self._is_partner_unrecorded(each)]
                 self.differ(pair)
                 return
-        lane.lone.append(new)
-        if len(lane.lone) > MAX_LONE:
-            self._give_up(lane.lone.pop(0))
+        machine.lone.append(new)
+        if len(machine.lone) > MAX_LONE:
+            self._count_unmatched(machine.lone.pop(0))
 
-    def _is_cut_off(self, half: Mismatch) -> bool:
-        """Whether the other half of a difference lies just before the records begin."""
-        lane = self._lane
-        other = half.at + lane.offset if half.kind is MismatchKind.ONLY_HERE else half.at - lane.offset
-        return other <= lane.start <= half.at
+    def _is_partner_unrecorded(self, unmatched: Mismatch) -> bool:
+        """Whether the partner of an unmatched fire or run would lie just before the records begin."""
+        machine = self._machine
+        offset = machine.offset if unmatched.kind is MismatchKind.ONLY_HERE else -machine.offset
+        other = unmatched.at + offset
+        return other <= machine.start <= unmatched.at
 
-    def _settle(self, time: int) -> None:
-        lane = self._lane
-        while lane.lone and lane.lone[0].at + REACH + self._terms.late < time:
-            self._give_up(lane.lone.pop(0))
+    def _expire_unmatched(self, time: TimeNs) -> None:
+        machine = self._machine
+        while machine.lone and machine.lone[0].at + REACH + self._rules.late < time:
+            self._count_unmatched(machine.lone.pop(0))
 
-    def _give_up(self, half: Mismatch) -> None:
-        self.differ(unpaired(half, self._terms.move.cut))
+    def _count_unmatched(self, unmatched: Mismatch) -> None:
+        self.differ(unpaired(unmatched, self._rules.move.cut))
 
-    # ---- Runs in flight there.
+    # ---- The old scheduler's runs in flight.
 
-    def _land(self, runs: Sequence[OldRun]) -> None:
-        """Note the ends of the runs that were in flight. One that is no longer listed has ended at an unknown time."""
-        lane = self._lane
-        if all(flight.finished for flight in lane.flights):
+    def _update_run_ends(self, runs: Sequence[OldRun]) -> None:
+        """Record the ends of the runs that were in flight. A run that is no longer listed ended at an unknown time."""
+        machine = self._machine
+        if all(old_start.finished for old_start in machine.flights):
             return
         known = {(run.started, "" if self._node else run.node): run for run in runs}
 
-        def landed(flight: OldStart) -> OldStart:
-            run = known.get((flight.started, flight.node))
-            if flight.finished or (run is not None and run.running):
-                return flight
-            return OldStart(flight.started, flight.node, (run and run.finished) or lane.until)
+        def with_end(old_start: OldStart) -> OldStart:
+            run = known.get((old_start.started, old_start.node))
+            if old_start.finished or (run is not None and run.running):
+                return old_start
+            return OldStart(old_start.started, old_start.node, (run and run.finished) or machine.until)
 
-        lane.flights = [landed(flight) for flight in lane.flights]
+        machine.flights = [with_end(old_start) for old_start in machine.flights]
 
-    def _end_flights(self, time: int) -> None:
-        lane = self._lane
-        if ended := [run.finished for run in lane.flights if 0 < run.finished <= time]:
-            lane.ended = max(lane.ended, *ended)
-            lane.flights = [run for run in lane.flights if not 0 < run.finished <= time]
+    def _drop_ended_runs(self, time: TimeNs) -> None:
+        machine = self._machine
+        if ended := [run.finished for run in machine.flights if 0 < run.finished <= time]:
+            machine.ended = max(machine.ended, *ended)
+            machine.flights = [run for run in machine.flights if not 0 < run.finished <= time]
 
-    def _busy(self, at: int) -> bool:
-        """Whether a run in flight may keep the old scheduler from starting another, which it never does for cron."""
-        lane = self._lane
-        busy = bool(lane.flights) and self._terms.move.counterpart.scheduler is not OldScheduler.CRON
-        lane.queued = lane.queued or busy
-        return busy and any(flight.started < at for flight in lane.flights)
+    def _is_busy(self, at: TimeNs) -> bool:
+        """Whether a run in flight may keep the old scheduler from starting another. Cron never waits for a run."""
+        machine = self._machine
+        busy = bool(machine.flights) and self._rules.move.counterpart.scheduler is not OldScheduler.CRON
+        machine.queued = machine.queued or busy
+        return busy and any(old_start.started < at for old_start in machine.flights)
 
     def _overlaps(self, run: OldStart) -> bool:
         """Whether an earlier run is in flight when this one starts."""
-        return any(flight.started < run.started for flight in self._lane.flights)
+        return any(old_start.started < run.started for old_start in self._machine.flights)
 
-    # ---- Small things.
+    # ---- Recording mismatches and gaps.
 
-    def _differ(self, at: int, kind: MismatchKind, cause: MismatchCause, detail: str = "") -> None:
+    def _report(self, at: TimeNs, kind: MismatchKind, cause: MismatchCause, detail: str = "") -> None:
         self.differ(Mismatch(at, kind, cause, self._node, detail=detail))
 
-    def _gap(self, after: int, until: int) -> None:
-        gaps = self._lane.gaps
+    def _add_gap(self, after: TimeNs, until: TimeNs) -> None:
+        gaps = self._machine.gaps
         if gaps and gaps[-1].until >= after:
             last = gaps.pop()
             gaps.append(Gap(until, last.length + until - last.until))
@@ -324,18 +333,19 @@ class Matcher:
             gaps[:2] = [Gap(gaps[1].until, gaps[0].length + gaps[1].length)]
 
 
-def unpaired(half: Mismatch, cut: int) -> Mismatch:
-    """Return what a lone half counts as. After a give-back, nobody has run a fire that is only here."""
-    if half.kind is MismatchKind.ONLY_HERE and 0 < cut < half.at:
-        return Mismatch(half.at, MismatchKind.MISSED, half.cause, half.node, half.offset, half.detail)
-    return half
+def unpaired(unmatched: Mismatch, cut: TimeNs) -> Mismatch:
+    """Return the final mismatch for an unmatched fire or run. After a rollback to the old scheduler, a fire without an
+    old run has run nowhere."""
+    if unmatched.kind is MismatchKind.ONLY_HERE and 0 < cut < unmatched.at:
+        return msgspec.structs.replace(unmatched, kind=MismatchKind.MISSED)
+    return unmatched
 
 
-def _claim(fire: OpenFire) -> tuple[bool, bool, int]:
-    """Sorts last the fire that a run most likely belongs to. A run that is late is no second run of a later fire."""
+def _match_priority(fire: OpenFire) -> tuple[bool, bool, int]:
+    """Return a key that is greatest for the fire to which a run most likely belongs."""
+    # Fires from before the cutover are preferred, so that a late run isn't reported as a double run of the next fire.
     return len(fire.seen) < max(len(fire.nodes), 1), fire.role is not FireRole.TAKEN, fire.at
 
 
-def _some(nodes: set[str]) -> str:
-    """Return the first of these names."""
+def _format_nodes(nodes: set[str]) -> str:
     return ", ".join(sorted(nodes)[:3]) + (", …" if len(nodes) > 3 else "")

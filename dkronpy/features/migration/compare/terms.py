@@ -1,4 +1,5 @@
-"""This side of a comparison: the terms that a revision of a job sets, and its fires."""
+"""Describes this cluster's side of the comparison of a migrated job with its old scheduler: the job's fires (the times
+at which it is due), and how far from a fire a run of the old scheduler may start and still match it."""
 
 from __future__ import annotations
 
@@ -16,18 +17,18 @@ from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import Every, Shifted
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.migration.model.move import Move, OldScheduler
 
-_SLACK: Final = {OldScheduler.CRON: 59 * SECOND, OldScheduler.DKRON: 10 * SECOND}
+_MAX_START_DELAY_NS: Final = {OldScheduler.CRON: 59 * SECOND, OldScheduler.DKRON: 10 * SECOND}
 """How late a scheduler may start a run. Cron only knows minutes."""
-_USUAL_SLACK: Final = 65 * SECOND
-"""Systemd's timers are accurate to a minute, and the others wait for more than a process."""
+_DEFAULT_MAX_START_DELAY_NS: Final = 65 * SECOND
+"""Systemd's timers are only accurate to a minute, and the remaining schedulers also start their runs slowly."""
 
 
 @dataclass(frozen=True)
 class Terms:
-    """How the fires of one revision of a job are compared."""
+    """The tolerances for matching the fires of one revision of a job."""
 
     job: Job
     move: Move
@@ -37,41 +38,40 @@ class Terms:
         return readable_schedule(self.job)
 
     @cached_property
-    def interval(self) -> int:
+    def interval(self) -> DurationNs:
         """The job's interval, or 0. Other schedulers count it from their own start."""
         schedule = self.schedule.schedule if isinstance(self.schedule, Shifted) else self.schedule
         return schedule.interval if isinstance(schedule, Every) else 0
 
     @cached_property
-    def shift(self) -> int:
+    def shift(self) -> DurationNs:
         """By how much the job's `spread` delays its fires."""
         return self.schedule.shift if self.job.spread and isinstance(self.schedule, Shifted) else 0
 
     @cached_property
     def random(self) -> bool:
-        """Whether the job's `spread` stands for a random delay there."""
+        """Whether the job's `spread` replaces a random delay in the old scheduler."""
         return self.job.spread > 0 and self.move.counterpart.scheduler is OldScheduler.SYSTEMD
 
     @cached_property
-    def slack(self) -> int:
-        return _SLACK.get(self.move.counterpart.scheduler, _USUAL_SLACK)
+    def slack(self) -> DurationNs:
+        return _MAX_START_DELAY_NS.get(self.move.counterpart.scheduler, _DEFAULT_MAX_START_DELAY_NS)
 
     @cached_property
-    def early(self) -> int:
+    def early(self) -> DurationNs:
         """How long before a fire its old run may start. Some logs only have whole seconds."""
         return SECOND + (self.shift if self.random else 0)
 
     @cached_property
-    def late(self) -> int:
+    def late(self) -> DurationNs:
         """How long after a fire its old run may start. A run near the end of an interval may slip into the next."""
         return self.slack + 2 * self.interval + (self.job.spread - self.shift if self.random else 0)
 
     @cached_property
     def picks(self) -> bool:
-        """Whether the job's tags pick some of their nodes at random."""
         return picks(self.job)
 
-    def times(self, after: int, until: int) -> Iterator[int]:
+    def times(self, after: TimeNs, until: TimeNs) -> Iterator[TimeNs]:
         """Yield the fires of the schedule in (after, until]."""
         while self.schedule is not None and (fire := next_fire(self.job, self.schedule, after)) and fire <= until:
             yield fire
@@ -79,7 +79,7 @@ class Terms:
 
 
 def picks(job: Job) -> bool:
-    """Whether a job's tags have a count."""
+    """Whether a tag has a count, as in `web:2`, so that the job runs on a random subset of the matching nodes."""
     return any(split_count(value)[1] for value in job.tags.values())
 
 
@@ -90,32 +90,32 @@ def timing_of(job: Job) -> int:
 
 
 class OwnFire(msgspec.Struct, frozen=True, gc=False):
-    """A fire here. `nodes` is empty if they are unknown."""
+    """A fire in this cluster. A `shadow` fire was only recorded, not run. `nodes` is empty if they are unknown."""
 
-    at: int
+    at: TimeNs
     recorded: bool = True
     shadow: bool = False
     reason: str = ""
-    """Why it did not run, or would not have."""
+    """The reason why the fire did not run, or would not have run."""
     nodes: tuple[str, ...] = ()
 
 
-def own_fires(terms: Terms, executions: Sequence[Execution], after: int, until: int) -> list[OwnFire]:
-    """Return the fires in (after, until], oldest first. `executions` has the job's records of that time, including a
-    merged one that begins before it."""
+def own_fires(rules: Terms, executions: Sequence[Execution], after: TimeNs, until: TimeNs) -> list[OwnFire]:
+    """Return the fires in (after, until], oldest first. `executions` must cover that period, including any merged
+    record (which stands for several fires that did not run) that begins earlier."""
     scheduled = [execution for execution in executions if execution.trigger is Trigger.SCHEDULE]
     runs: dict[int, list[Execution]] = {}
     for execution in scheduled:
         if execution.count == 1 and after < execution.fire <= until and execution.attempt <= 1:
             runs.setdefault(execution.fire, []).append(execution)
     for merged in (execution for execution in scheduled if execution.count > 1):
-        for at in terms.times(max(after, merged.fire - 1), min(until, merged.last)):
+        for at in rules.times(max(after, merged.fire - 1), min(until, merged.last)):
             runs.setdefault(at, [merged])
-    times = sorted({*runs, *terms.times(after, until)})
+    times = sorted({*runs, *rules.times(after, until)})
     return [_own_fire(at, runs[at]) if at in runs else OwnFire(at, recorded=False) for at in times]
 
 
-def _own_fire(at: int, run: Sequence[Execution]) -> OwnFire:
+def _own_fire(at: TimeNs, run: Sequence[Execution]) -> OwnFire:
     first = run[0]
     if first.reason == Reason.SHADOW:
         obstacle = first.obstacle

@@ -1,4 +1,4 @@
-"""The sentences about differences."""
+"""Holds the messages that explain how a job differs between this cluster ("here") and its old scheduler ("there")."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 from dkronpy.core.values.units import SECOND, whole_seconds
 from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind, Remark
 
-_WHAT: Final = {
+_KIND_MESSAGES: Final = {
     MismatchKind.ONLY_THERE: "Only there",
     MismatchKind.ONLY_HERE: "Only here",
     MismatchKind.EARLIER: "Earlier there by {offset}",
@@ -17,7 +17,7 @@ _WHAT: Final = {
     MismatchKind.EXIT_CODE: "Another result ({detail})",
     MismatchKind.OUTPUT: "Another output",
 }
-_WHY: Final = {
+_CAUSE_MESSAGES: Final = {
     MismatchCause.UNKNOWN: "the cause is unknown; compare the schedules, and see the old scheduler's log",
     MismatchCause.TIME_ZONE: "the time zones differ; set the job's timezone to {zone}",
     MismatchCause.CLOCK_CHANGE: "the clocks changed, and the sides treat the skipped or repeated hour differently; "
@@ -59,4 +59,4 @@ def sentence(mismatch: Mismatch) -> str:
         "zone": detail or "that of the old scheduler",
         "nodes": f" ({detail})" if detail else "",
     }
-    return f"{_WHAT[mismatch.kind]}: {_WHY[mismatch.cause]}.".format_map(parts)
+    return f"{_KIND_MESSAGES[mismatch.kind]}: {_CAUSE_MESSAGES[mismatch.cause]}.".format_map(parts)

@@ -1,1 +1,1 @@
-"""Watches what the old schedulers do, and switches jobs over and back."""
+"""Polls the old schedulers of migrated jobs, and moves jobs from them to this cluster (a cutover) or back."""

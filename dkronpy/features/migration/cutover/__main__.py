@@ -1,4 +1,5 @@
-"""Answers one question about old schedulers: reads a `Question` and writes the `Findings`, both as JSON."""
+"""Handles one request about the old schedulers of migrated jobs, as a child process of the agent. It reads a
+`DriverRequest` from standard input and writes the `DriverResponse` to standard output, both as JSON."""
 
 from __future__ import annotations
 
@@ -16,18 +17,18 @@ from dkronpy.features.migration.model.move import Question
 
 
 def main() -> None:
-    with os.fdopen(os.dup(sys.stdout.fileno()), "wb") as answer:
+    with os.fdopen(os.dup(sys.stdout.fileno()), "wb") as output:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # what a driver's programs print belongs in the log
-        threading.Thread(target=_end_with_agent, args=[os.dup(answer.fileno())], daemon=True).start()
-        question = msgspec.json.decode(sys.stdin.buffer.read(), type=Question)
-        answer.write(msgspec.json.encode(findings(question)))
+        threading.Thread(target=_end_with_agent, args=[os.dup(output.fileno())], daemon=True).start()
+        request = msgspec.json.decode(sys.stdin.buffer.read(), type=Question)
+        output.write(msgspec.json.encode(findings(request)))
 
 
-def _end_with_agent(answer: int) -> None:
-    """Kill this process and those that it has started once nobody waits for the answer, or the time is up. An agent
-    that was killed or is frozen can't do that."""
+def _end_with_agent(output: int) -> None:
+    """Kill this process group when the agent closes the pipe or the time is up. An agent that was killed or is frozen
+    can't do that itself."""
     hang_up = select.poll()
-    hang_up.register(answer, select.POLLHUP)
+    hang_up.register(output, select.POLLHUP)
     hang_up.poll(1000 * ANSWERING)
     os.killpg(os.getpid(), signal.SIGKILL)
 

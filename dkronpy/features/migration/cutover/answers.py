@@ -1,4 +1,6 @@
-"""Has the drivers answer a question. This runs in a process of its own, whose standard error the agent logs."""
+"""Passes a request about migrated jobs to the drivers of their old schedulers (cron, systemd and so on).
+
+This code runs in a child process of the agent, which logs the process's standard error."""
 
 from __future__ import annotations
 
@@ -21,55 +23,57 @@ from dkronpy.features.migration.model.move import (
 from dkronpy.features.migration.sources.contract import driver_of
 
 ROOM: Final = 16 << 20
-"""About the most bytes of runs in one answer. The next question gets the rest."""
+"""The approximate limit for the runs in one response. The next request gets the remaining runs."""
 
 
-def findings(question: Question) -> Findings:
-    """Return a result for each subject, in their order."""
+def findings(request: Question) -> Findings:
+    """Return a result for each job of the request, in the same order."""
     by_scheduler: dict[OldScheduler, list[Subject]] = {}
-    for subject in question.subjects:
+    for subject in request.subjects:
         by_scheduler.setdefault(subject.counterpart.scheduler, []).append(subject)
-    parts = [_of_driver(kind, replace(question, subjects=tuple(subjects))) for kind, subjects in by_scheduler.items()]
-    place = {subject.job.name: index for index, subject in enumerate(question.subjects)}
-    observations = sorted((each for part in parts for each in part.observations), key=lambda each: place[each.job])
-    switched = sorted((each for part in parts for each in part.switched), key=lambda each: place[each.job])
-    return Findings(_fitting(observations), tuple(switched))
+    parts = [_call_driver(kind, replace(request, subjects=tuple(subjects))) for kind, subjects in by_scheduler.items()]
+    position = {subject.job.name: index for index, subject in enumerate(request.subjects)}
+    observations = sorted((each for part in parts for each in part.observations), key=lambda each: position[each.job])
+    switched = sorted((each for part in parts for each in part.switched), key=lambda each: position[each.job])
+    return Findings(_fit_into_response(observations), tuple(switched))
 
 
-def _of_driver(scheduler: OldScheduler, question: Question) -> Findings:
-    """Return what one driver says. If it fails, only its own jobs are affected."""
-    subjects, active = question.subjects, question.errand in (Errand.CHECK_RESUME, Errand.RESUME)
+def _call_driver(scheduler: OldScheduler, request: Question) -> Findings:
+    """Return one driver's response. If the driver fails, only its own jobs are affected."""
+    subjects, active = request.subjects, request.errand in (Errand.CHECK_RESUME, Errand.RESUME)
     try:
         driver = driver_of(scheduler)
-        if question.errand is Errand.OBSERVE:
-            said = Findings(observations=tuple(driver.observe(subjects)))
-        elif question.errand in (Errand.STOP, Errand.RESUME):
-            said = Findings(switched=tuple(driver.switch(subjects, active=active)))
+        if request.errand is Errand.OBSERVE:
+            response = Findings(observations=tuple(driver.observe(subjects)))
+        elif request.errand in (Errand.STOP, Errand.RESUME):
+            response = Findings(switched=tuple(driver.switch(subjects, active=active)))
         else:
-            said = Findings(switched=tuple(driver.check(subjects, active=active)))
-        msgspec.json.encode(said)  # fails on text that is not Unicode
+            response = Findings(switched=tuple(driver.check(subjects, active=active)))
+        msgspec.json.encode(response)  # fails on text that is not Unicode
     except Exception as error:  # noqa: BLE001 -- the agent logs it
         traceback.print_exc()
-        why = f"the driver for {scheduler} has failed ({error!a:.200}): see the log of node {question.node}"
-        return unanswered(question, why)
-    return said
+        reason = f"the driver for {scheduler} has failed ({error!a:.200}): see the log of node {request.node}"
+        return unanswered(request, reason)
+    return response
 
 
-def _fitting(observations: Sequence[Observation]) -> tuple[Observation, ...]:
-    """Let the largest observations end earlier, so that all of them fit into `ROOM`."""
+def _fit_into_response(observations: Sequence[Observation]) -> tuple[Observation, ...]:
+    """Shorten the periods of the largest observations, so that all fit into `MAX_RESPONSE_BYTES`."""
     sizes = {each.job: len(msgspec.json.encode(each.runs)) for each in observations}
-    room, shares = ROOM, dict[str, int]()
+    free_bytes, shares = ROOM, dict[str, int]()
     for job in sorted(sizes, key=sizes.__getitem__):
-        shares[job] = min(sizes[job], room // (len(sizes) - len(shares)))
-        room -= shares[job]
-    return tuple(each if shares[each.job] == sizes[each.job] else _cut(each, shares[each.job]) for each in observations)
+        shares[job] = min(sizes[job], free_bytes // (len(sizes) - len(shares)))
+        free_bytes -= shares[job]
+    return tuple(
+        each if shares[each.job] == sizes[each.job] else _truncate(each, shares[each.job]) for each in observations
+    )
 
 
-def _cut(observation: Observation, room: int) -> Observation:
+def _truncate(observation: Observation, free_bytes: int) -> Observation:
     """Return the observation up to the run that fills this many bytes."""
     for run in observation.runs:
-        room -= len(msgspec.json.encode(run))
-        if room <= 0:
+        free_bytes -= len(msgspec.json.encode(run))
+        if free_bytes <= 0:
             runs = tuple(each for each in observation.runs if each.started <= run.started)
             return replace(observation, until=run.started, runs=runs)
     return observation

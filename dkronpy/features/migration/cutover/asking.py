@@ -1,4 +1,4 @@
-"""Puts questions to old schedulers, through the nodes that can reach them."""
+"""Sends the leader's requests about migrated jobs to the nodes that can reach the jobs' old schedulers."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ from dkronpy.features.migration.model.move import (
 )
 
 Ask: TypeAlias = Callable[[Question], Awaitable[Findings]]
-"""Has the question's node answer it, or this server if that is "". If that fails, the findings say why."""
+"""Sends a request to its node ("" means this server). Failures are reported in the response, not raised."""
 
 LARGEST: Final = 8 << 20
-"""Bytes of a question from which it is split."""
+"""A larger request is split in two."""
 WITHOUT_NODES: Final = "`dkron compare --log` and `dkron take --by-hand` work without that"
 
 
 def nodes_to_ask(job: Job, counterpart: Counterpart, members: Sequence[Member]) -> list[str]:
-    """Return the nodes that reach a job's old schedulers, also those that are away. "" stands for this server."""
+    """Return the nodes that reach a job's old schedulers, including nodes that are down. "" means this server."""
     if counterpart.nodes:
         return list(counterpart.nodes if counterpart.per_machine else counterpart.nodes[:1])
     if counterpart.scheduler is OldScheduler.DKRON:
@@ -45,58 +45,59 @@ def nodes_to_ask(job: Job, counterpart: Counterpart, members: Sequence[Member]) 
 
 
 class Asker:
-    """Asks the nodes in their sessions with the leader, which is the node `here`."""
+    """Sends requests over the nodes' connections to the leader."""
 
-    def __init__(self, questions: OpenQuestions, here: str) -> None:
-        self._questions = questions
-        self._here = here
+    def __init__(self, requests: OpenQuestions, leader_name: str) -> None:
+        self._requests = requests
+        self._leader_name = leader_name
 
-    async def ask(self, question: Question) -> Findings:
-        """Return a result for each subject, in their order. This is an `Ask`."""
-        findings = await self._findings(replace(question, node=question.node or self._here))
-        if question.errand is not Errand.OBSERVE:
-            return findings
-        pairs = zip(question.subjects, findings.observations, strict=True)
-        return Findings(tuple(_placed(observation, subject, question.node) for subject, observation in pairs))
+    async def ask(self, request: Question) -> Findings:
+        """Return a result for each job of the request, in the same order."""
+        response = await self._send_in_parts(replace(request, node=request.node or self._leader_name))
+        if request.errand is not Errand.OBSERVE:
+            return response
+        pairs = zip(request.subjects, response.observations, strict=True)
+        return Findings(tuple(_with_node_name(observation, subject, request.node) for subject, observation in pairs))
 
-    async def _findings(self, question: Question) -> Findings:
-        data, subjects = msgspec.json.encode(question), question.subjects
+    async def _send_in_parts(self, request: Question) -> Findings:
+        data, subjects = msgspec.json.encode(request), request.subjects
         if len(data) > LARGEST and (half := len(subjects) // 2):
-            first = await self._findings(replace(question, subjects=subjects[:half]))
-            second = await self._findings(replace(question, subjects=subjects[half:]))
+            first = await self._send_in_parts(replace(request, subjects=subjects[:half]))
+            second = await self._send_in_parts(replace(request, subjects=subjects[half:]))
             return Findings(first.observations + second.observations, first.switched + second.switched)
-        changes = question.errand in (Errand.STOP, Errand.RESUME)
-        declined = unanswered if changes else _refused  # it may have begun the switch under other conditions
+        changes = request.errand in (Errand.STOP, Errand.RESUME)
+        # A refusal promises that nothing has changed, but an earlier attempt may have stopped or resumed the old job.
+        build_response = unanswered if changes else _build_refusal
         try:
-            return _read(await self._questions.put(question.node, data, changes=changes), question)
+            return _decode_response(await self._requests.put(request.node, data, changes=changes), request)
         except NodeRefuses as error:
-            return declined(question, f"{error}; {WITHOUT_NODES}")
+            return build_response(request, f"{error}; {WITHOUT_NODES}")
         except NodeTooOld as error:
-            return declined(question, str(error))
+            return build_response(request, str(error))
         except NotAnswered as error:
-            return unanswered(question, str(error))
+            return unanswered(request, str(error))
 
 
-def _read(answer: bytes, question: Question) -> Findings:
-    """Raises NotAnswered. A node can't speak of other jobs than it was asked about."""
+def _decode_response(data: bytes, request: Question) -> Findings:
+    """Decode a node's response, and reject it if it is about other jobs than the request."""
     try:
-        findings = msgspec.json.decode(answer, type=Findings)
+        response = msgspec.json.decode(data, type=Findings)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise NotAnswered(f"the answer of node {question.node} can't be read: {error}") from error
-    results = findings.observations if question.errand is Errand.OBSERVE else findings.switched
-    if [result.job for result in results] != [subject.job.name for subject in question.subjects]:
-        raise NotAnswered(f"the answer of node {question.node} is about other jobs than the question")
-    return findings
+        raise NotAnswered(f"the answer of node {request.node} can't be read: {error}") from error
+    results = response.observations if request.errand is Errand.OBSERVE else response.switched
+    if [result.job for result in results] != [subject.job.name for subject in request.subjects]:
+        raise NotAnswered(f"the answer of node {request.node} is about other jobs than the question")
+    return response
 
 
-def _refused(question: Question, why: str) -> Findings:
-    if question.errand is Errand.OBSERVE:
-        return unanswered(question, why)
-    return Findings(switched=tuple(Switched(subject.job.name, refused=why) for subject in question.subjects))
+def _build_refusal(request: Question, reason: str) -> Findings:
+    if request.errand is Errand.OBSERVE:
+        return unanswered(request, reason)
+    return Findings(switched=tuple(Switched(subject.job.name, refused=reason) for subject in request.subjects))
 
 
-def _placed(observation: Observation, subject: Subject, node: str) -> Observation:
-    """Name the machine as the cluster does, if each has a scheduler of its own. Drivers don't know that name."""
+def _with_node_name(observation: Observation, subject: Subject, node: str) -> Observation:
+    """Set the observation's node name, which drivers don't know, if each machine has a scheduler of its own."""
     if not subject.counterpart.per_machine:
         return replace(observation, node="")
     return replace(observation, node=node, runs=tuple(replace(run, node=node) for run in observation.runs))

@@ -1,4 +1,7 @@
-"""The leader's regular look at what the old schedulers have done."""
+"""Polls the old schedulers of migrated jobs for their runs, and adds the runs to the stored comparisons.
+
+The leader runs this task. A job's counterpart is the same job in the old scheduler; the cutover stops the
+counterpart."""
 
 from __future__ import annotations
 
@@ -6,11 +9,12 @@ import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.migration.cutover.asking import Ask, nodes_to_ask
 from dkronpy.features.migration.kinds import MOVES
 from dkronpy.features.migration.model.move import Errand, Move, Observation, Question, Subject
@@ -25,15 +29,13 @@ from dkronpy.util.logs import FirstFailure
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 30.0
-"""Seconds between two looks, unless there is a reason for one."""
 REST: Final = 1.0
-"""The least seconds before each look. A new leader meets its nodes meanwhile, and further reasons can gather."""
+"""The pause before each poll lets a new leader connect to its nodes, and lets several wake-ups share one poll."""
 LOOKING: Final = 10.0
-"""Seconds that a look waits for the nodes. The next one stores the answers that come later."""
+"""Responses that take longer are stored by the next poll."""
 AT_ONCE: Final = 20
-"""How many nodes are asked at a time."""
-AFTERWARDS: Final = 14 * 86_400 * SECOND
-"""How long (ns) after the cut a job that was taken is still watched: a run there would be a second one."""
+AFTERWARDS: Final = 14 * DAY
+"""The old scheduler is still polled for this long after a cutover, to detect that the job runs twice."""
 CHANGING: Final = "the lead is changing"
 NO_NODE: Final = (
     "no node has the job's tags and executor, so none can ask its old scheduler: start an agent on that machine, name "
@@ -41,125 +43,122 @@ NO_NODE: Final = (
 )
 
 
-def is_watched(job: Job, move: Move, now: int) -> bool:
+def is_watched(job: Job, migration: Move, now: TimeNs) -> bool:
     """Whether the job's old scheduler is asked about it. Jobs with parents have no fires of their own."""
-    return not job.parents and (job.shadow or not move.cut or now < move.cut + AFTERWARDS)
+    return not job.parents and (job.shadow or not migration.cut or now < migration.cut + AFTERWARDS)
 
 
+@dataclass(eq=False)
 class Observer:
-    """Makes one look at a time. `now` returns ns since the epoch."""
+    """Runs one poll at a time: at an interval, on request, and when a migration changes."""
 
-    def __init__(
-        self,
-        mirror: Mirror,
-        comparisons: Comparisons,
-        ask: Ask,
-        members: Callable[[], Sequence[Member]],
-        now: Callable[[], int],
-    ) -> None:
-        self._mirror = mirror
-        self._comparisons = comparisons
-        self._ask = ask
-        self._members = members
-        self._now = now
+    mirror: Mirror
+    comparisons: Comparisons
+    send: Ask
+    members: Callable[[], Sequence[Member]]
+    now: Callable[[], TimeNs]
+
+    def __post_init__(self) -> None:
         self._wake = asyncio.Event()
-        self._next: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        """The result of the look that begins next."""
-        self._places = asyncio.Semaphore(AT_ONCE)
-        self._asked: set[str] = set()
-        """The nodes that have yet to answer."""
-        self._seen: list[tuple[Subject, Observation]] = []
-        """What is not stored yet."""
-        self._has_read = False
-        """Whether the records of earlier leaders are known."""
+        self._next_result: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._slots = asyncio.Semaphore(AT_ONCE)
+        self._pending_nodes: set[str] = set()
+        self._unstored: list[tuple[Subject, Observation]] = []
+        self._has_loaded = False
+        """Whether the comparisons that earlier leaders have stored are loaded."""
         self._failures = FirstFailure(log)
 
     async def refresh(self) -> str:
-        """Wait for a look that begins from now on. Return what it lacks; "" if nothing."""
+        """Trigger a new poll and wait for it. Return why it is incomplete, or ""."""
         self._wake.set()
-        return await asyncio.shield(self._next)
+        # Several callers share the future, so cancelling one of them must not cancel it.
+        return await asyncio.shield(self._next_result)
 
     async def run(self) -> None:
-        """Look until cancelled."""
-        unsubscribe, result = self._mirror.subscribe(self._changed, MOVES), self._next
+        """Poll until cancelled."""
+        unsubscribe, result = self.mirror.subscribe(self._on_change, MOVES), self._next_result
         try:
             async with asyncio.TaskGroup() as group:
                 while True:
                     await asyncio.sleep(REST)
                     self._wake.clear()
-                    result, self._next = self._next, asyncio.get_running_loop().create_future()
-                    result.set_result(await self._look(group))
+                    result, self._next_result = self._next_result, asyncio.get_running_loop().create_future()
+                    result.set_result(await self._poll(group))
                     with suppress(TimeoutError):
-                        async with asyncio.timeout(INTERVAL - REST if self._mirror.table(MOVES) else None):
+                        async with asyncio.timeout(INTERVAL - REST if self.mirror.table(MOVES) else None):
                             await self._wake.wait()
         finally:
             unsubscribe()
-            for awaited in (result, self._next):
-                if not awaited.done():
-                    awaited.set_result(CHANGING)
+            for future in (result, self._next_result):
+                if not future.done():
+                    future.set_result(CHANGING)
 
-    def _changed(self, changes: Sequence[Change]) -> None:
-        """Look soon after a counterpart was set or a switch has ended."""
+    def _on_change(self, changes: Sequence[Change]) -> None:
+        """Poll soon after a counterpart was set or a cutover has ended."""
         if any(change.new is not None and change.new.switch is None for change in changes):
             self._wake.set()
 
-    async def _look(self, group: asyncio.TaskGroup) -> str:
-        """Ask the nodes and store their answers. Return what is lacking."""
+    async def _poll(self, group: asyncio.TaskGroup) -> str:
+        """Ask the nodes and store their responses. Return why the poll is incomplete, or ""."""
         try:
             await self._store()
-            subjects = await self._subjects()
-            tasks = [group.create_task(self._observe(node, subjects[node])) for node in subjects.keys() - self._asked]
-            self._asked.update(subjects)
+            subjects = await self._jobs_by_node()
+            idle_nodes = subjects.keys() - self._pending_nodes
+            tasks = [group.create_task(self._observe(node, subjects[node])) for node in idle_nodes]
+            self._pending_nodes.update(subjects)
             if tasks:
                 await asyncio.wait(tasks, timeout=LOOKING)
-            late = sorted(node or "the leader" for node in self._asked)
+            late = sorted(node or "the leader" for node in self._pending_nodes)
             await self._store()
         except (StoreError, HistoryError) as error:
             self._failures.failed("can't compare jobs with their old schedulers, trying again: %s", error)
             return f"the leader can't reach its records: {error}"
-        except Exception:  # it would stop each server that leads next, too
+        except Exception:  # a bug here would otherwise stop this leader, and then each following one
             log.exception("comparing jobs with their old schedulers has failed, trying again")
             return "the comparison has failed: see the leader's log"
         self._failures.succeeded()
         return f"these nodes have not answered yet: {first_names(late)}" if late else ""
 
-    async def _subjects(self) -> dict[str, list[Subject]]:
-        """Return what to ask each node. Note a problem for the jobs that have none."""
-        now, by_node = self._now(), dict[str, list[Subject]]()
-        if self._mirror.table(MOVES) and not self._has_read:
-            await self._comparisons.records()
-            self._has_read = True
-        twice = {*self._comparisons.running_twice()}  # their alarm must not end just because nobody looks any more
-        moving = moving_jobs(self._mirror)
-        watched = [(job, move) for job, move in moving if is_watched(job, move, now) or job.name in twice]
+    async def _jobs_by_node(self) -> dict[str, list[Subject]]:
+        """Return the jobs to ask each node about. Record a problem for each job that has no node to ask."""
+        now, by_node = self.now(), dict[str, list[Subject]]()
+        if self.mirror.table(MOVES) and not self._has_loaded:
+            await self.comparisons.records()
+            self._has_loaded = True
+        twice = {*self.comparisons.running_twice()}  # their alarm must not end just because polling has ended
+        moving = moving_jobs(self.mirror)
+        watched = [
+            (job, migration) for job, migration in moving if is_watched(job, migration, now) or job.name in twice
+        ]
         if not watched:
             return by_node
-        since, members = await self._comparisons.wanted_since(), self._members()
-        for job, move in watched:
-            subject = Subject(job, move.counterpart, since.get(job.name, move.since))
-            nodes = nodes_to_ask(job, move.counterpart, members)
+        since, members = await self.comparisons.wanted_since(), self.members()
+        for job, migration in watched:
+            subject = Subject(job, migration.counterpart, since.get(job.name, migration.since))
+            nodes = nodes_to_ask(job, migration.counterpart, members)
             for node in dict.fromkeys(nodes):
                 by_node.setdefault(node, []).append(subject)
             if not nodes:
-                self._seen.append((subject, Observation(job.name, problem=NO_NODE)))
-            await asyncio.sleep(0)  # fires don't wait for thousands of jobs
+                self._unstored.append((subject, Observation(job.name, problem=NO_NODE)))
+            await asyncio.sleep(0)  # with thousands of jobs, this loop would delay scheduling
         return by_node
 
     async def _observe(self, node: str, subjects: Sequence[Subject]) -> None:
-        async with self._places:
-            findings = await self._ask(Question(Errand.OBSERVE, tuple(subjects), node))
-        self._seen += zip(subjects, findings.observations, strict=True)
-        self._asked.remove(node)
+        async with self._slots:
+            response = await self.send(Question(Errand.OBSERVE, tuple(subjects), node))
+        self._unstored += zip(subjects, response.observations, strict=True)
+        self._pending_nodes.remove(node)
 
     async def _store(self) -> None:
-        """Store what all nodes have seen together, so that each job's record is written once. Leave out what is about a
-        counterpart that was replaced meanwhile. If this fails, the next look asks for the same again."""
-        seen = self._seen
-        self._seen = []
+        """Store all nodes' observations together, so that each job's record is written once. Drop observations of a
+        counterpart that was replaced meanwhile. If the write fails, the next poll asks for the same period again."""
+        unstored = self._unstored
+        self._unstored = []
         observations = [
             observation
-            for subject, observation in seen
-            if (move := move_of(self._mirror, subject.job.name)) is not None and move.counterpart == subject.counterpart
+            for subject, observation in unstored
+            if (migration := move_of(self.mirror, subject.job.name)) is not None
+            and migration.counterpart == subject.counterpart
         ]
         if observations:
-            await self._comparisons.add(observations)
+            await self.comparisons.add(observations)

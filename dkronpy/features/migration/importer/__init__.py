@@ -1,1 +1,1 @@
-"""What all imports share: the jobs that were read, and the plan to write them to a server."""
+"""Holds what all `dkron import` commands share: the converted jobs, and the plan to write them to a server."""

@@ -1,4 +1,4 @@
-"""The changes that an import makes to a job and reports to the user."""
+"""Defines the differences that `dkron import` reports between a job in another scheduler and its version here."""
 
 from __future__ import annotations
 
@@ -7,8 +7,6 @@ from typing import NamedTuple
 
 
 class ChangeKind(StrEnum):
-    """Kinds of changes."""
-
     FIVE_FIELDS = "five_fields"
     """Dkron's five fields begin with seconds. Here, five fields are a crontab's, so the import writes six."""
     FIELDS = "fields"
@@ -48,7 +46,7 @@ class ChangeKind(StrEnum):
     TARGET = "target"
     """The job ran on one machine. Without tags, it runs on every node here."""
     UNWATCHED = "unwatched"
-    """The job is a shadow, but the cluster can't find out what its old scheduler does."""
+    """The job is imported as a shadow, which starts no runs, but its old scheduler can't be observed for comparison."""
 
 
 class ImportChange(NamedTuple):

@@ -1,4 +1,4 @@
-"""Dkron's jobs and executions, as the JSON objects that it stores."""
+"""Validates jobs and executions that were read from Dkron's store, API or files, and collects them for the import."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ import msgspec
 Json = dict[str, Any]
 
 SWITCHED: Final = "dkronpy_switched"
-"""The key in a job's metadata in Dkron that says when it was taken from there, or given back."""
+"""The key in a Dkron job's metadata that records when the job was moved to this cluster, or back to Dkron."""
 
-_WHOLE: Final = ("retries", "success_count", "error_count", "group", "attempt")
-_SWITCHES: Final = ("disabled", "ephemeral", "success")
+_INTEGER_FIELDS: Final = ("retries", "success_count", "error_count", "group", "attempt")
+_BOOLEAN_FIELDS: Final = ("disabled", "ephemeral", "success")
 
 
 class DumpError(ValueError):
@@ -57,9 +57,9 @@ def from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> Dump:
         parts = key.strip("/").split("/")
         match parts[len(root) :] if parts[: len(root)] == root else ():
             case ("jobs", name):
-                jobs[name] = _object(value, key)
+                jobs[name] = _decode_record(value, key)
             case ("executions", name, place):
-                executions.setdefault(name, {})[place] = _object(value, key)
+                executions.setdefault(name, {})[place] = _decode_record(value, key)
             case _:
                 continue  # the leader and locks
     if not jobs:
@@ -74,15 +74,15 @@ def from_documents(jobs: object, executions: object = None) -> Dump:
     """Return the records in answers of Dkron's API. `jobs` is a list of jobs, one job, or
     {"jobs": …, "executions": …}; `executions` is {job: [execution, …]}, or a list. Raises DumpError."""
     if isinstance(jobs, dict):
-        both: Json = jobs
-        if "name" in both and "jobs" not in both:
-            jobs = [both]
+        document: Json = jobs
+        if "name" in document and "jobs" not in document:
+            jobs = [document]
         else:
-            jobs, executions = both.get("jobs"), executions or both.get("executions")
+            jobs, executions = document.get("jobs"), executions or document.get("executions")
     if not isinstance(jobs, list):
         raise DumpError("jobs: must be a list of jobs, as in the answer of GET /v1/jobs, or an object with such a list")
     return Dump(
-        tuple(_checked(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
+        tuple(_validate_record(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
         executions_in(executions),
     )
 
@@ -90,53 +90,53 @@ def from_documents(jobs: object, executions: object = None) -> Dump:
 def executions_in(executions: object) -> dict[str, tuple[Json, ...]]:
     """Return executions by job, from {job: [execution, …]} or a list. Raises DumpError."""
     if isinstance(executions, list):
-        executions = _by_job(cast("list[object]", executions))
+        executions = _group_by_job(cast("list[object]", executions))
     if executions is not None and not isinstance(executions, dict):
         raise DumpError('executions: must be an object of lists, such as {"job": [execution, …]}')
     listed: Mapping[str, object] = executions or {}
-    return {name: _list(runs, f"executions.{name}") for name, runs in listed.items()}
+    return {name: _validate_executions(runs, f"executions.{name}") for name, runs in listed.items()}
 
 
-def _by_job(executions: list[object]) -> dict[str, list[object]]:
+def _group_by_job(executions: list[object]) -> dict[str, list[object]]:
     """Return the executions of an answer of `GET /v1/jobs/JOB/executions` by their jobs."""
     grouped: dict[str, list[object]] = {}
     for index, execution in enumerate(executions):
-        job = _checked(execution, f"executions[{index}]").get("job_name")
+        job = _validate_record(execution, f"executions[{index}]").get("job_name")
         if not isinstance(job, str):
             raise DumpError(f"executions[{index}].job_name: is missing")
         grouped.setdefault(job, []).append(execution)
     return grouped
 
 
-def _list(found: object, place: str) -> tuple[Json, ...]:
-    if found is None:  # Dkron 1's answer if there are none
+def _validate_executions(value: object, place: str) -> tuple[Json, ...]:
+    if value is None:  # Dkron 1's answer if there are none
         return ()
-    if not isinstance(found, list):
+    if not isinstance(value, list):
         raise DumpError(f"{place}: must be a list of executions")
-    return tuple(_checked(item, f"{place}[{index}]") for index, item in enumerate(cast("list[object]", found)))
+    return tuple(_validate_record(item, f"{place}[{index}]") for index, item in enumerate(cast("list[object]", value)))
 
 
-def _object(value: bytes, key: str) -> Json:
+def _decode_record(value: bytes, key: str) -> Json:
     try:
-        return _checked(msgspec.json.decode(value), key)
+        return _validate_record(msgspec.json.decode(value), key)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise DumpError(f"{key}: is not JSON: {error}") from error
 
 
-def _checked(value: object, place: str) -> Json:
+def _validate_record(value: object, place: str) -> Json:
     """Return a record. Its numbers and booleans may be text, as other programs write them. Raises DumpError."""
     if not isinstance(value, dict):
         raise DumpError(f"{place}: must be an object")
     record: Json = value
-    for key in (*_WHOLE, *_SWITCHES):
+    for key in (*_INTEGER_FIELDS, *_BOOLEAN_FIELDS):
         value = record.get(key)
         if value is None or isinstance(value, int):
             continue
         text = str(value).strip().lower()
-        if key in _WHOLE and re.fullmatch(r"[0-9]{1,19}(\.0)?", text):
+        if key in _INTEGER_FIELDS and re.fullmatch(r"[0-9]{1,19}(\.0)?", text):
             record = {**record, key: int(text.removesuffix(".0"))}
-        elif key in _SWITCHES and text in ("true", "false"):
+        elif key in _BOOLEAN_FIELDS and text in ("true", "false"):
             record = {**record, key: text == "true"}
         else:
-            raise DumpError(f"{place}.{key}: must be {'a whole number' if key in _WHOLE else 'true or false'}")
+            raise DumpError(f"{place}.{key}: must be {'a whole number' if key in _INTEGER_FIELDS else 'true or false'}")
     return record

@@ -1,4 +1,4 @@
-"""Reads files that consist of lines. Odd bytes only spoil the line that has them, and mean nothing in a comment."""
+"""Reads line-based files for imports, such as crontabs. An invalid byte only spoils its own line."""
 
 from __future__ import annotations
 
@@ -10,22 +10,21 @@ from typing import Final
 from dkronpy.util.files.text import FormatError, decoded, read_bytes
 
 ODD: Final = re.compile("[\0\ud800-\udfff]")
-"""What stands for a byte that is not text in UTF-8."""
-_WIDE: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
-_MARKS: Final = re.compile("^\ufeff+", re.MULTILINE)
-"""Byte-order marks, also those of files that were joined."""
+"""Matches NUL, and the surrogates that stand for bytes that are not UTF-8."""
+_WIDE_ENCODING_BOMS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
+_BOM_PATTERN: Final = re.compile("^\ufeff+", re.MULTILINE)
+"""Matches byte-order marks on any line, because files may have been concatenated."""
 
 
 def read_lines(path: Path) -> str:
-    """Return a file's text, as `text_of` does. Raises OSError and FormatError."""
+    """Read and decode a file. Raises OSError and FormatError."""
     with path.open("rb") as file:
         return text_of(read_bytes(file))
 
 
 def text_of(data: bytes) -> str:
-    """Return the text of a file, with `\\n` as its line ends and with its odd bytes. Raises FormatError if it is no
-    text at all."""
-    if data.startswith(_WIDE):
+    """Decode a file, with uniform line ends and invalid bytes as surrogates. Raises FormatError if it is binary."""
+    if data.startswith(_WIDE_ENCODING_BOMS):
         return decoded(data)
     text = re.sub("\r+\n", "\n", data.decode(errors="surrogateescape"))
     if "\n" not in text.rstrip():
@@ -34,11 +33,11 @@ def text_of(data: bytes) -> str:
         lines = [line for line in text.split("\n") if line.strip() and line.lstrip()[0] not in "#;"]
         if 2 * sum("\0" in line for line in lines) > len(lines):
             raise FormatError("contains NUL characters: save the file as text in UTF-8")
-    return _MARKS.sub("", text)
+    return _BOM_PATTERN.sub("", text)
 
 
 def check_text(text: str, what: str = "the line") -> None:
-    """Raise ValueError if a part of a file has odd bytes."""
-    if odd := ODD.search(text):
-        fault = "contains a NUL character" if odd[0] == "\0" else "is not UTF-8"
+    """Raise ValueError if a part of a file has invalid bytes."""
+    if invalid := ODD.search(text):
+        fault = "contains a NUL character" if invalid[0] == "\0" else "is not UTF-8"
         raise ValueError(f"{what} {fault}: save the file as text in UTF-8")

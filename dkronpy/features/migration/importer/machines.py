@@ -1,4 +1,4 @@
-"""The machine whose files an import reads: this one, or another one of which a directory has a copy."""
+"""Lets an import read either this machine's files, or a directory that holds a copy of another machine's files."""
 
 from __future__ import annotations
 
@@ -14,19 +14,17 @@ from dkronpy.features.migration.importer.lines import read_lines
 from dkronpy.util.files.text import FormatError
 
 NOTHING: Final = Path(os.devnull)
-_MOST_LINKS: Final = 40
+_MAX_SYMLINKS: Final = 40
 
 
 class Account(NamedTuple):
-    """A user of a machine."""
-
     name: str
     number: int
     home: str
 
 
 class Machine(NamedTuple):
-    """A machine whose files are under `root`. For a copy, nothing here looks at the files or users of this machine."""
+    """A machine whose files are under `root`. For a copy, the local machine's own files and users are never used."""
 
     root: Path = Path("/")
 
@@ -35,32 +33,32 @@ class Machine(NamedTuple):
         return self.root != Path("/")
 
     def here(self, path: Path | str) -> Path:
-        """Return where one of its absolute paths is here. A path within the copy stays as it is."""
+        """Return the local path for an absolute path on the source machine. A path within the copy stays as it is."""
         path = Path(os.path.normpath(path))
         return path if path.is_relative_to(self.root) else self.root / str(path).lstrip("/")
 
     def there(self, path: Path) -> Path:
-        """Return what it calls one of its files."""
+        """Return the path that a local file has on the source machine."""
         return "/" / Path(os.path.abspath(path)).relative_to(self.root) if self.is_copy else path
 
     def file(self, path: Path) -> Path:
-        """Return the file that a path here leads to, with links followed as on that machine. Raises OSError."""
+        """Follow the links in a local path as the source machine would, without leaving the copy. Raises OSError."""
         if not self.is_copy:
             return path
-        reached, rest, links = self.root, [*Path(os.path.abspath(path)).relative_to(self.root).parts], 0
+        resolved, rest, links = self.root, [*Path(os.path.abspath(path)).relative_to(self.root).parts], 0
         while rest:
             part = rest.pop(0)
             if part == "..":
-                reached = reached if reached == self.root else reached.parent
-            elif not (reached / part).is_symlink():
-                reached /= part
-            elif (links := links + 1) > _MOST_LINKS:
+                resolved = resolved if resolved == self.root else resolved.parent
+            elif not (resolved / part).is_symlink():
+                resolved /= part
+            elif (links := links + 1) > _MAX_SYMLINKS:
                 raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(path))
-            elif (target := (reached / part).readlink()).is_absolute():
-                reached, rest = self.root, [*self.here(target).relative_to(self.root).parts, *rest]
+            elif (target := (resolved / part).readlink()).is_absolute():
+                resolved, rest = self.root, [*self.here(target).relative_to(self.root).parts, *rest]
             else:
                 rest = [*target.parts, *rest]
-        return NOTHING if reached == self.here(NOTHING) else reached
+        return NOTHING if resolved == self.here(NOTHING) else resolved
 
     def owner(self, home: Path) -> Account | None:
         """Return the user whose home this directory is."""
@@ -69,10 +67,10 @@ class Machine(NamedTuple):
                 entry = pwd.getpwuid(home.stat().st_uid)
                 return Account(entry.pw_name, entry.pw_uid, entry.pw_dir) if Path(entry.pw_dir) == home else None
             rows = [line.split(":") for line in read_lines(self.file(self.here("/etc/passwd"))).split("\n")]
-        except (KeyError, OSError, FormatError):  # it has no such user, or the copy doesn't say
+        except (KeyError, OSError, FormatError):  # there is no such user, or the copy doesn't say
             return None
-        own = (row for row in rows if row[5:6] == [str(self.there(home))] and row[2].isdecimal())
-        return next((Account(row[0], int(row[2]), row[5]) for row in own), None)
+        matches = (row for row in rows if row[5:6] == [str(self.there(home))] and row[2].isdecimal())
+        return next((Account(row[0], int(row[2]), row[5]) for row in matches), None)
 
     def copied_zone(self) -> str:
         """Return the time zone of a copy; empty for this machine, and if the copy doesn't say."""
@@ -84,7 +82,7 @@ class Machine(NamedTuple):
                 return name
             localtime, timezone = self.file(link), self.file(self.here("/etc/timezone"))
             return host_zone(None, localtime, timezone) if localtime.is_file() or timezone.is_file() else ""
-        except (OSError, ScheduleError):  # it has no name
+        except (OSError, ScheduleError):  # the zone's name is unknown
             return ""
 
 

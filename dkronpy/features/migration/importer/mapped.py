@@ -1,4 +1,4 @@
-"""Imported jobs and their commands."""
+"""Defines the job that every importer produces from its source (a crontab, a systemd timer and so on)."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from dkronpy.core.options.executors import parse
 from dkronpy.core.options.options import ConfigError
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.values.fields import check_env_name
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.model.move import Counterpart
@@ -24,14 +25,13 @@ from dkronpy.features.migration.model.move import Counterpart
 # ---- A job from another program, in the form that this server accepts.
 
 PLACE: Final = ("imported_from", "imported_command", "imported_name", "imported_cron")
-"""Keys of a job's metadata with its place in the source, the command or name that it had there, and its kind of
-cron."""
+"""The metadata keys for a job's location in the source, its command or name there, and the kind of cron."""
 
 ANY_AGE: Final = "3650d"
 """The window of `catchup` for programs that run the newest missed fire, however old it is."""
 
-SourceFires = Callable[[int, int], list[int]]
-"""(after, count) → the next fires after `after` (ns), by the source's rules."""
+SourceFires = Callable[[TimeNs, int], list[TimeNs]]
+"""Takes a time and a count, and returns the next times at which the source would run the job."""
 
 
 @dataclass(frozen=True)
@@ -42,9 +42,9 @@ class Mapped:
     name: str
     document: Json
     origin: str
-    """The program that it comes from, such as `Dkron`."""
+    """The program that the job comes from, such as `Dkron`."""
     place: str = ""
-    """Its place in the source: `/etc/crontab, line 7`."""
+    """The job's location in the source, such as `/etc/crontab, line 7`."""
     schedule: str = ""
     """The schedule as written in the source."""
     executions: tuple[Json, ...] = ()
@@ -55,23 +55,23 @@ class Mapped:
     only_new: tuple[str, ...] = ()
     """Fields of the document that an existing job keeps, because the source only suggests them."""
     wish: str = ""
-    """The name without its prefix and number, if the source has no names. The next import then recognises the job by
-    what it runs."""
+    """The generated name without prefix and number, if the source has no names. The next import then recognises the job
+    by its command."""
     chosen: bool = False
-    """Whether a person has chosen the `wish`."""
+    """Whether the user has chosen `base_name`."""
     command: str = ""
     """The command of a crontab's line, also if it has a problem."""
     runs: int = 0
-    """How many further executions are imported one by one, once the job exists."""
+    """The number of executions that aren't in `executions`, but are uploaded separately once the job exists."""
     former_config: Json | None = None
     """The `executor_config` that an earlier release wrote for the same source. An existing job keeps it."""
     counterpart: Counterpart | None = None
-    """Where the job goes on running while it is a shadow here; None if that can't be watched."""
+    """Identifies the job in its old scheduler, for comparing their runs; None if that scheduler can't be observed."""
 
 
 @dataclass
 class JobDraft:
-    """Collects the fields of a `Mapped` job step by step."""
+    """Collects the fields of an `ImportedJob` step by step."""
 
     name: str
     origin: str
@@ -89,7 +89,6 @@ class JobDraft:
     counterpart: Counterpart | None = None
 
     def note(self, kind: ChangeKind, text: str) -> None:
-        """Add a change."""
         self.changes.append(ImportChange(kind, text))
 
     def done(self) -> Mapped:
@@ -110,7 +109,6 @@ def targeted(job: Mapped, tags: Mapping[str, str]) -> Mapped:
 
 
 def renamed(job: Mapped, name: str) -> Mapped:
-    """Return the job with another name."""
     if job.name == name:
         return job
     return replace(job, name=name, document={**job.document, "name": name} if job.document else {})
@@ -118,7 +116,7 @@ def renamed(job: Mapped, name: str) -> Mapped:
 
 # ---- Turns commands of crontabs, units and containers into configurations of the `shell` executor.
 
-_OTHER: Final = re.compile(r"[^\w-]+")
+_NON_NAME_PATTERN: Final = re.compile(r"[^\w-]+")
 
 BUILTIN: Final = re.compile(
     r"\.|alias|bg|break|builtin|case|cd|command|continue|declare|echo|enable|eval|exec|exit|export|false|fg|for|function"
@@ -130,15 +128,15 @@ BUILTIN: Final = re.compile(
 
 def shell_line(command: str, env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
     """Return the configuration for a command line of /bin/sh that follows the lines `before`."""
-    return _config({"command": "\n".join([*before, command]), "shell": "true"}, env)
+    return _with_env({"command": "\n".join([*before, command]), "shell": "true"}, env)
 
 
 def argument_list(arguments: Iterable[str], env: Mapping[str, str], *, before: Iterable[str] = ()) -> Json:
     """Return the configuration for a command without a shell, unless the lines `before` need one."""
     command = shlex.join(arguments)
     if lines := [*before]:
-        return _config({"command": "\n".join([*lines, f"exec {command}"]), "shell": "true"}, env)
-    return _config({"command": command}, env)
+        return shell_line(f"exec {command}", env, before=lines)
+    return _with_env({"command": command}, env)
 
 
 def payload(text: str) -> str:
@@ -151,17 +149,17 @@ def program_name(command: str) -> str:
     for word in command.split():
         if "=" not in word and word.strip("\"'([{;&|!"):
             program = word.strip("\"'()[]{};&|!").rpartition("/")[2].partition(".")[0]
-            if name := spelled(_OTHER.sub("-", unicodedata.normalize("NFKC", program))).strip("-"):
+            if name := spelled(_NON_NAME_PATTERN.sub("-", unicodedata.normalize("NFKC", program))).strip("-"):
                 return name
     return "job"
 
 
-def _config(config: Json, env: Mapping[str, str]) -> Json:
-    return {**config, "env": _env(tuple(env.items()))} if env else config
+def _with_env(config: Json, env: Mapping[str, str]) -> Json:
+    return {**config, "env": _format_env(tuple(env.items()))} if env else config
 
 
 @functools.lru_cache(maxsize=256)
-def _env(variables: tuple[tuple[str, str], ...]) -> str:
+def _format_env(variables: tuple[tuple[str, str], ...]) -> str:
     """Return variables as NAME=value,… if that is read back correctly, otherwise as a JSON object. Cached, because the
     jobs of a source often have the same variables. Raises ValueError for an invalid name."""
     env = dict(variables)

@@ -1,4 +1,4 @@
-"""What imported jobs would do here: where they can run, and when they fire."""
+"""Predicts for `dkron import` whether the cluster's nodes can run the imported jobs, and when the jobs will fire."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from dkronpy.core.planner.timing.fires import compiled
 from dkronpy.core.schedule import describe_fire, local_zone
 from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.executors.found import installed
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.mapped import Mapped
@@ -31,33 +32,33 @@ if TYPE_CHECKING:
 
 
 def with_executors(client: Client, jobs: Iterable[Mapped]) -> list[Mapped]:
-    """Return the jobs with a problem if the cluster has no such executor, and with a change if no node can run it yet.
-    From then on, this process checks the options of all executors as the servers do."""
+    """Return the jobs, marked with a problem if their executor is unknown, or with a note if no node can run it yet. As
+    a side effect, this process learns to validate the options of the cluster's executors."""
     checked = [*jobs]
-    if not any(map(_executor, checked)):
+    if not any(map(_optional_executor, checked)):
         return checked
-    nodes = _learn(client)
-    return [_compared(job, _executor(job), nodes) for job in checked]
+    nodes = _register_executors(client)
+    return [_check_executor(job, _optional_executor(job), nodes) for job in checked]
 
 
-def _executor(job: Mapped) -> str:
+def _optional_executor(job: Mapped) -> str:
     """Return a job's executor, unless every node has it."""
     name = job.document.get("executor") or ""
     return "" if name in (*BUILT_IN, EXTERNAL) else name
 
 
-def _learn(client: Client) -> dict[str, Sequence[str]]:
-    """Make the cluster's executors known here. Return the nodes that can run each."""
-    there: dict[str, Executor] = {}
+def _register_executors(client: Client) -> dict[str, Sequence[str]]:
+    """Register the cluster's executors in this process, and return the nodes that can run each."""
+    executors: dict[str, Executor] = {}
     with suppress(NotFound):  # from a server of an older release
-        there = {executor["name"]: executor for executor in client.executors()}
-    installed()  # their checks are stricter than their descriptions
-    for name, executor in there.items():
+        executors = {executor["name"]: executor for executor in client.executors()}
+    installed()  # local executors come first: they validate more strictly than a server's description
+    for name, executor in executors.items():
         share(name, msgspec.convert(executor, Description))
-    return {name: executor["nodes"] for name, executor in there.items()}
+    return {name: executor["nodes"] for name, executor in executors.items()}
 
 
-def _compared(job: Mapped, executor: str, nodes: dict[str, Sequence[str]]) -> Mapped:
+def _check_executor(job: Mapped, executor: str, nodes: dict[str, Sequence[str]]) -> Mapped:
     if not executor or nodes.get(executor):
         return job
     if executor in nodes:
@@ -70,42 +71,42 @@ def _compared(job: Mapped, executor: str, nodes: dict[str, Sequence[str]]) -> Ma
 # ---- Computes when jobs would fire on a server that doesn't have them yet, without a request for each.
 
 COUNT: Final = 3
-"""How many fires to compute for each job."""
 
-_PLAIN: Final = re.compile(r"[\d\s*/,-]+")
+_PLAIN_SCHEDULE_PATTERN: Final = re.compile(r"[\d\s*/,-]+")
 """Schedules that don't depend on the job's name."""
 
 Fire = dict[str, str]
-"""`time` in UTC, and `local`."""
+"""A time at which a job is due, with the keys `time` (in UTC) and `local`."""
 
 
 class FiresHere:
-    """Computes fires after `now` (ns) with the server's time zone and calendars."""
+    """Computes fires after `now` with the server's time zone and calendars."""
 
-    def __init__(self, client: Client, now: int) -> None:
+    def __init__(self, client: Client, now: TimeNs) -> None:
         self._client = client
         self._now = now
         self._server_zone = client.index()["agent"].get("timezone", "")
         self.zone: Final = self._server_zone or local_zone()
         """The time zone of jobs that have none. A server of release 0.1 doesn't report its own."""
-        self._known: dict[tuple[str, ...], list[Fire]] = {}
-        """By schedule and time zone, because many jobs share them."""
+        self._cache: dict[tuple[str, ...], list[Fire]] = {}
+        """The computed fires by schedule and time zone, which many jobs share."""
         self._exclusions: Exclusions | None = None
         """None if a newer server has calendars that this release can't read."""
         with suppress(SpecError):
-            self._exclusions = Exclusions({shown["name"]: _record(shown) for shown in client.calendars()})
+            self._exclusions = Exclusions({each["name"]: _to_calendar_record(each) for each in client.calendars()})
 
     def next(self, document: Mapping[str, Any], job: Job | None = None) -> list[Fire]:
         """Return the next fires of a job, also if it is disabled. `job` is the parsed document, if there is one."""
         times = {key: document[key] for key in TIMING if document.get(key)}
-        if not times.keys() <= {"schedule", "timezone"} or not _PLAIN.fullmatch(times.get("schedule", "")):
-            return self._next(job or parse_job(document))
+        has_plain_fields = times.keys() <= {"schedule", "timezone"}
+        if not has_plain_fields or not _PLAIN_SCHEDULE_PATTERN.fullmatch(times.get("schedule", "")):
+            return self._compute_fires(job or parse_job(document))
         key = tuple(times.values())
-        if key not in self._known:
-            self._known[key] = self._next(job or parse_job(document))
-        return self._known[key]
+        if key not in self._cache:
+            self._cache[key] = self._compute_fires(job or parse_job(document))
+        return self._cache[key]
 
-    def _next(self, job: Job) -> list[Fire]:
+    def _compute_fires(self, job: Job) -> list[Fire]:
         if self._exclusions is None or not (job.timezone or self._server_zone):
             document = job.document()
             preview = self._client.preview({key: document[key] for key in ("name", *TIMING)}, count=COUNT)
@@ -116,7 +117,7 @@ class FiresHere:
         return [{"time": rfc3339(fire), "local": describe_fire(schedule, fire).local} for fire in fires]
 
 
-def _record(shown: Any) -> CalendarRecord:
+def _to_calendar_record(document: Any) -> CalendarRecord:
     """Return a calendar of the API as servers store it."""
-    calendar = msgspec.structs.replace(validated(Calendar, shown), holiday_days=tuple(shown["holiday_days"]))
+    calendar = msgspec.structs.replace(validated(Calendar, document), holiday_days=tuple(document["holiday_days"]))
     return CalendarRecord((CalendarRevision(0, calendar=calendar),))

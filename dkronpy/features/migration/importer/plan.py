@@ -1,4 +1,6 @@
-"""Plans an import by comparing each job with the server's, then carries it out."""
+"""Plans a `dkron import` by comparing each converted job with the server's job of that name, and executes the plan.
+
+A job can be imported as a shadow, which starts no runs. It is then linked to its counterpart in the old scheduler."""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ from dkronpy.core.options.hidden_options import shown_options
 from dkronpy.core.planner.counters import restored
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.found import installed
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
@@ -31,12 +33,11 @@ from dkronpy.features.migration.importer.mapped import PLACE, Mapped
 from dkronpy.features.migration.importer.outlook import COUNT, Fire, FiresHere, with_executors
 from dkronpy.storage.catalog.provisions import Provisions
 
-_COUNTERS: Final = frozenset(Counters.__struct_fields__)
-_DEFAULTS: Final = model.Job(name="").document()
+_COUNTER_FIELDS: Final = frozenset(Counters.__struct_fields__)
+_JOB_DEFAULTS: Final = model.Job(name="").document()
 JOBS_AT_ONCE: Final = 500
 RUNS_AT_ONCE: Final = 500
 BYTES_AT_ONCE: Final = 4 << 20
-"""The maximum size of the executions in one request, as JSON."""
 
 
 class Action(StrEnum):
@@ -44,19 +45,18 @@ class Action(StrEnum):
 
     CREATED = "created"
     CHANGED = "changed"
-    """It exists and differs, and is replaced as requested."""
+    """The job exists and differs, and is replaced as requested."""
     UNCHANGED = "unchanged"
-    """It exists already. Its executions are still added."""
+    """The job exists already. Its executions are still added."""
     KEPT = "kept"
-    """It exists and differs, and stays as it is."""
+    """The job exists and differs, and stays as it is."""
     REFUSED = "refused"
-    """It can't be imported; `Plan.problem` says why."""
+    """The job can't be imported; `ImportPlan.problem` says why."""
     GONE = "gone"
-    """An earlier import created it, and the source no longer has it. It stays."""
+    """An earlier import created the job, and the source no longer has it. The job is not deleted."""
 
     @property
     def done(self) -> bool:
-        """Whether nothing is left to do for the job."""
         return self not in (Action.KEPT, Action.REFUSED)
 
 
@@ -98,47 +98,47 @@ class Plan:
 
     @property
     def shadow(self) -> bool:
-        """Whether the job is a shadow here."""
         return bool(self.job.document.get("shadow"))
 
     @property
     def compared(self) -> bool:
-        """Whether the job gets its counterpart."""
         return self.job.counterpart is not None and self.action in (Action.CREATED, Action.CHANGED, Action.UNCHANGED)
 
 
-def plans(client: Client, found: Iterable[Mapped], stored: Mapping[str, Job], *, replace: bool, now: int) -> list[Plan]:
+def plans(
+    client: Client, jobs: Iterable[Mapped], stored: Mapping[str, Job], *, replace: bool, now: TimeNs
+) -> list[Plan]:
     """Return a plan for each job, with its next fires, without writing anything. `stored` are the server's jobs. Jobs
     to write come first, parents before their dependents."""
     installed()  # the executors that jobs may have
-    here = FiresHere(client, now)
-    made = [
-        _plan(client, job, stored.get(job.name), here, replace=replace, now=now)
-        for job in with_executors(client, found)
+    previewer = FiresHere(client, now)
+    job_plans = [
+        _plan_job(client, job, stored.get(job.name), previewer, replace=replace, now=now)
+        for job in with_executors(client, jobs)
     ]
-    _note_missing(client, made)
-    return _ordered(made, stored)
+    _note_missing(client, job_plans)
+    return _order_by_dependency(job_plans, stored)
 
 
-def carry_out(client: Client, made: Sequence[Plan], progress: Callable[[int, int], None]) -> None:
+def carry_out(client: Client, job_plans: Sequence[Plan], progress: Callable[[int, int], None]) -> None:
     """Write the jobs, their counterparts, then their executions. Calls `progress(executions written, total)`."""
-    new = [_to_write(plan) for plan in made if plan.writes]
+    new = [_document_to_write(plan) for plan in job_plans if plan.writes]
     for start in range(0, len(new), JOBS_AT_ONCE):
         client.restore(new[start : start + JOBS_AT_ONCE])
-    for plan in made:
+    for plan in job_plans:
         if plan.compared:
             _set_counterpart(client, plan)
-    done, total = 0, sum(len(plan.executions) for plan in made)
-    for plan in made:
-        for part in parts(plan.executions):
-            client.add_executions(plan.job.name, part)
-            done += len(part)
+    done, total = 0, sum(len(plan.executions) for plan in job_plans)
+    for plan in job_plans:
+        for batch in parts(plan.executions):
+            client.add_executions(plan.job.name, batch)
+            done += len(batch)
             progress(done, total)
 
 
-def _to_write(plan: Plan) -> Json:
+def _document_to_write(plan: Plan) -> Json:
     """Return the job's document. An existing job keeps the `shadow` that the server has, because it may have been
-    switched since it was read."""
+    cut over since it was read."""
     if plan.action is Action.CREATED or "shadow" in plan.differs:
         return plan.job.document
     return {field: value for field, value in plan.job.document.items() if field != "shadow"}
@@ -154,31 +154,37 @@ def _set_counterpart(client: Client, plan: Plan) -> None:
         plan.problem = f"it is a shadow, but can't be compared: {error}"
 
 
-def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, now: int) -> Plan:
+def _plan_job(
+    client: Client, job: Mapped, stored: Job | None, previewer: FiresHere, *, replace: bool, now: TimeNs
+) -> Plan:
     if job.problem:
         return Plan(job, Action.REFUSED, job.problem)
     if stored is not None:
-        job = dataclasses.replace(job, document={**job.document, **_kept(job, stored)})
+        job = dataclasses.replace(job, document={**job.document, **_kept_fields(job, stored)})
     plan = Plan(job, Action.CREATED)
     new: model.Job | None = None
     try:
         if stored is None or not _is_written(job.document, stored):
             new = checked_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
-        if not _COUNTERS.isdisjoint(job.document):
-            plan.behind = _is_behind(stored, parse_counters(job.document))
+        if not _COUNTER_FIELDS.isdisjoint(job.document):
+            plan.behind = _has_stale_counters(stored, parse_counters(job.document))
     except SpecError as error:
         return Plan(job, Action.REFUSED, str(error))
     if stored is not None:
         plan.differs = [] if new is None else _differences(model.parse_job(stored).document(), new.document())
         if new is not None and not plan.differs and shown_options(new, new):
             plan.differs = _hidden_differences(client, stored, new)
-        plan.action = Action.UNCHANGED if not plan.differs else Action.CHANGED if replace else Action.KEPT
-        if plan.action is Action.KEPT:
-            plan.problem = _difference(job, stored, plan.differs)
+        if not plan.differs:
+            plan.action = Action.UNCHANGED
+        elif replace:
+            plan.action = Action.CHANGED
+        else:
+            plan.action = Action.KEPT
+            plan.problem = _describe_conflict(job, stored, plan.differs)
     if plan.action in (Action.CREATED, Action.CHANGED):
         plan.definition = new
     if not job.document.get("parent_job") and not job.document.get("depends_on"):
-        plan.fires = _fires(job, new, here, now)
+        plan.fires = _preview_fires(job, new, previewer, now)
     for execution in job.executions if plan.action.done else ():
         try:
             parse_execution(execution, job.name)
@@ -188,17 +194,17 @@ def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, r
     return plan
 
 
-def _note_missing(client: Client, made: Iterable[Plan]) -> None:
+def _note_missing(client: Client, job_plans: Iterable[Plan]) -> None:
     """Report what new jobs rely on, but the server does not have."""
-    new = [(plan, plan.definition) for plan in made if plan.definition is not None]
-    provisions = _provisions(client, {reference for _, job in new for reference in references(job)})
+    new = [(plan, plan.definition) for plan in job_plans if plan.definition is not None]
+    provisions = _fetch_resources(client, {reference for _, job in new for reference in references(job)})
     for plan, job in new:
         if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.lacks(job)]:
             plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
 
 
-def _provisions(client: Client, needed: Set[Reference]) -> Provisions:
-    """Ask the server for the kinds of things that are needed. What it doesn't tell this user counts as being there."""
+def _fetch_resources(client: Client, needed: Set[Reference]) -> Provisions:
+    """Ask the server which of the needed resources exist. Resources that this user may not list count as existing."""
 
     def existing(kind: str, listing: Callable[[], Iterable[Mapping[str, Any]]]) -> set[str]:
         names = {reference.name for reference in needed if reference.kind == kind}
@@ -211,41 +217,41 @@ def _provisions(client: Client, needed: Set[Reference]) -> Provisions:
         calendars=existing("calendar", client.calendars),
         channels=existing("channel", client.channels),
         secrets=existing("secret", client.secrets),
-        mail=MAIL_SERVER in needed and _mails_owners(client),
+        mail=MAIL_SERVER in needed and _can_mail_owners(client),
     )
 
 
-def _mails_owners(client: Client) -> bool:
+def _can_mail_owners(client: Client) -> bool:
     try:
-        told = client.preview_recipients({"notify": [OWNER], "owner_email": "owner@example.com"})
+        preview = client.preview_recipients({"notify": [OWNER], "owner_email": "owner@example.com"})
     except Refused:
         return True
-    return any(each["channel"] == OWNER and not each["fault"] for each in told["recipients"])
+    return any(each["channel"] == OWNER and not each["fault"] for each in preview["recipients"])
 
 
-def _is_behind(stored: Mapping[str, Any] | None, counters: model.JobState) -> bool:
-    """Whether an import would add to the counters of an existing job. One from a directory can't be written."""
+def _has_stale_counters(stored: Mapping[str, Any] | None, counters: model.JobState) -> bool:
+    """Whether an import would raise the counters of an existing job. Jobs managed by a job directory are read-only."""
     if stored is None or stored["source"]:
         return False
     state = parse_counters(stored)
     return restored(state, counters) != state
 
 
-def _difference(job: Mapped, stored: Mapping[str, Any], fields: Sequence[str]) -> str:
+def _describe_conflict(job: Mapped, stored: Mapping[str, Any], fields: Sequence[str]) -> str:
     """Say how an existing job differs, and whether it may be another job of the same name."""
     differs = f"differs in {', '.join(fields)}"
-    there, here = (
+    new_source, old_source = (
         (document.get("metadata") or {}).get(PLACE[0], "").partition(", ")[0] for document in (job.document, stored)
     )
-    recorded = stored["executor"] == EXTERNAL  # by `dkron record`, under the name of an import
-    if not there or there == here or recorded:
+    recorded = stored["executor"] == EXTERNAL  # `dkron record` names its jobs as an import does
+    if not new_source or new_source == old_source or recorded:
         return f"exists here and {differs}: --replace changes it"
-    source = f"was imported from {here}" if here else "was not imported"
+    source = f"was imported from {old_source}" if old_source else "was not imported"
     fix = "--replace overwrites it. To keep both, import this one alone with --prefix"
     return f"the job with this name here {source} and {differs}: {fix}"
 
 
-def _kept(job: Mapped, stored: Mapping[str, Any]) -> Json:
+def _kept_fields(job: Mapped, stored: Mapping[str, Any]) -> Json:
     """Return the fields that an existing job keeps."""
     kept = {name: stored[name] for name in job.only_new if name in stored}
     if job.former_config is not None and job.former_config == stored["executor_config"]:
@@ -255,54 +261,51 @@ def _kept(job: Mapped, stored: Mapping[str, Any]) -> Json:
 
 def _is_written(document: Json, stored: Mapping[str, Any]) -> bool:
     """Whether the server already shows the job as the import writes it. This saves parsing both."""
-    return not _differences(stored, {name: document.get(name, default) for name, default in _DEFAULTS.items()})
+    return not _differences(stored, {name: document.get(name, default) for name, default in _JOB_DEFAULTS.items()})
 
 
 def _differences(old: Mapping[str, Any], new: Json) -> list[str]:
     """Return the fields in which a job differs, except for its place in the source."""
     changed = [name for name, value in new.items() if (value or None) != (old.get(name) or None)]
-    if "metadata" in changed and _own(old["metadata"]) == _own(new["metadata"]):
+    if "metadata" in changed and _user_metadata(old["metadata"]) == _user_metadata(new["metadata"]):
         changed.remove("metadata")
     return changed
 
 
 def _hidden_differences(client: Client, stored: Mapping[str, Any], new: model.Job) -> list[str]:
-    """Ask the server in which hidden options a job differs."""
-    asked = {**stored, "executor_config": new.executor_config, "processors": new.processors}
+    """Ask the server whether the job differs in options that the API masks, such as passwords."""
+    document = {**stored, "executor_config": new.executor_config, "processors": new.processors}
     try:
-        (row,) = client.apply([asked], dry_run=True)
+        (row,) = client.apply([document], dry_run=True)
     except Refused as error:
         if error.status != 400:
             raise
-        return [*shown_options(new, new)]  # an import takes more than `apply`, so they may differ
+        return [*shown_options(new, new)]  # `apply` validates more strictly; assume that all of them differ
     return [change["field"] for change in row["changes"]]
 
 
-def _own(metadata: Mapping[str, str] | None) -> Json:
+def _user_metadata(metadata: Mapping[str, str] | None) -> Json:
     return {key: value for key, value in (metadata or {}).items() if key not in PLACE}
 
 
-def _ordered(made: Sequence[Plan], stored: Mapping[str, Job]) -> list[Plan]:
+def _order_by_dependency(job_plans: Sequence[Plan], stored: Mapping[str, Job]) -> list[Plan]:
     """Return the plans with parents before their dependents. Reject jobs whose parents can't be imported."""
     ordered: list[Plan] = []
     ready = set(stored)
-    waiting = [plan for plan in made if plan.action.done]
-    others = [plan for plan in made if not plan.action.done]
+    waiting = [plan for plan in job_plans if plan.action.done]
+    others = [plan for plan in job_plans if not plan.action.done]
     parents = {plan.job.name: _parents(plan.job.document) for plan in waiting}
-    while True:
-        wave = [plan for plan in waiting if ready.issuperset(parents[plan.job.name])]
-        if not wave:
-            break
+    while wave := [plan for plan in waiting if ready.issuperset(parents[plan.job.name])]:
         ordered += wave
         ready.update(plan.job.name for plan in wave)
         waiting = [plan for plan in waiting if plan.job.name not in ready]
-    left = {plan.job.name: [name for name in parents[plan.job.name] if name not in ready] for plan in waiting}
+    missing = {plan.job.name: [name for name in parents[plan.job.name] if name not in ready] for plan in waiting}
     for plan in waiting:
         plan.action = Action.REFUSED
         field = "parent_job" if plan.job.document.get("parent_job") else "depends_on"
         try:
-            ancestors(plan.job.name, lambda name: left.get(name, ()))
-            plan.problem = f"{field}: {left[plan.job.name][0]!r} can't be imported either"
+            ancestors(plan.job.name, lambda name: missing.get(name, ()))
+            plan.problem = f"{field}: {missing[plan.job.name][0]!r} can't be imported either"
         except LoopError as error:
             plan.problem = f"{field}: {error}"
         plan.executions = []
@@ -313,28 +316,28 @@ def _parents(document: Json) -> Sequence[str]:
     return model.parse_job(document).parents if document.get("parent_job") or document.get("depends_on") else ()
 
 
-def _fires(job: Mapped, new: model.Job | None, here: FiresHere, now: int) -> Fires:
-    ours = here.next(job.document, new)
-    theirs = job.source_fires(now, COUNT) if job.source_fires else []
-    if [rfc3339(fire) for fire in theirs] == [fire["time"] for fire in ours]:
-        return Fires(ours, ours)
-    zone = ZoneInfo(job.document.get("timezone") or here.zone)
-    shown = ((fire, datetime.fromtimestamp(fire // SECOND, zone)) for fire in theirs)
-    return Fires([{"time": rfc3339(fire), "local": local.isoformat()} for fire, local in shown], ours)
+def _preview_fires(job: Mapped, new: model.Job | None, previewer: FiresHere, now: TimeNs) -> Fires:
+    own_fires = previewer.next(job.document, new)
+    source_fires = job.source_fires(now, COUNT) if job.source_fires else []
+    if [rfc3339(fire) for fire in source_fires] == [fire["time"] for fire in own_fires]:
+        return Fires(own_fires, own_fires)
+    zone = ZoneInfo(job.document.get("timezone") or previewer.zone)
+    local_times = ((fire, datetime.fromtimestamp(fire // SECOND, zone)) for fire in source_fires)
+    return Fires([{"time": rfc3339(fire), "local": local.isoformat()} for fire, local in local_times], own_fires)
 
 
 def parts(executions: Iterable[Json]) -> Iterator[list[Json]]:
-    """Yield executions in parts that fit in one request each. None has two pieces of the same output."""
-    part: list[Json] = []
+    """Yield batches of executions that fit in one request each. No batch has two chunks of the same output."""
+    batch: list[Json] = []
     size = 0
     for execution in executions:
         length = len(json.dumps(execution))
-        full = len(part) == RUNS_AT_ONCE or size + length > BYTES_AT_ONCE or execution.get("output_offset")
-        if part and full:
-            yield part
-            part = []
+        full = len(batch) == RUNS_AT_ONCE or size + length > BYTES_AT_ONCE or execution.get("output_offset")
+        if batch and full:
+            yield batch
+            batch = []
             size = 0
-        part.append(execution)
+        batch.append(execution)
         size += length
-    if part:
-        yield part
+    if batch:
+        yield batch

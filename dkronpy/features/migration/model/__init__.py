@@ -1,1 +1,1 @@
-"""The records of moves and comparisons, and the rules of a switch."""
+"""Defines the records of migrations and comparisons, and the rules for moving a job between two schedulers."""

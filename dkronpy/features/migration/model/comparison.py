@@ -1,10 +1,15 @@
-"""What the store keeps of the comparison of a job with its old scheduler. Times in ns."""
+"""Defines the stored state of the comparison between a migrated job and the same job in its old scheduler.
+
+The `compare` package matches this cluster's fires (the times at which the job is due) with the old scheduler's runs.
+"Here" means this cluster and "there" the old scheduler. The cutover is the moment when the job changes schedulers."""
 
 from __future__ import annotations
 
 from enum import StrEnum
 
 import msgspec
+
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- Differences.
 
@@ -19,9 +24,9 @@ class MismatchKind(StrEnum):
     LATER = "later"
     """The old scheduler ran the fire after its time here."""
     TWICE = "twice"
-    """After a switch, both sides ran the fire."""
+    """After a cutover, both sides ran the fire."""
     MISSED = "missed"
-    """After a switch, neither side ran the fire."""
+    """After a cutover, neither side ran the fire."""
     EXIT_CODE = "exit_code"
     OUTPUT = "output"
 
@@ -50,7 +55,7 @@ class MismatchCause(StrEnum):
     GONE = "gone"
     """The old scheduler no longer has the job."""
     STILL_ACTIVE = "still_active"
-    """The old scheduler runs a job that was taken from it."""
+    """The old scheduler still runs the job after the cutover."""
     ENVIRONMENT = "environment"
     """The command has another result here."""
 
@@ -58,18 +63,18 @@ class MismatchCause(StrEnum):
 class Mismatch(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A difference at a fire here, or at a run that only the old scheduler had."""
 
-    at: int
+    at: TimeNs
     kind: MismatchKind
     cause: MismatchCause
     node: str = ""
-    offset: int = 0
-    """How much later the old scheduler runs it, if that is known."""
+    offset: DurationNs = 0
+    """How much later the old scheduler runs the fire; 0 if unknown."""
     detail: str = ""
-    """What the sentence about the cause needs: nodes, time zones, exit codes."""
+    """The nodes, time zone or exit codes to name in the message for users."""
 
 
 class Remark(StrEnum):
-    """Something that is worth knowing, but is no difference."""
+    """An observation that is shown to the user, but doesn't count as a difference."""
 
     INTERVAL = "interval"
     RANDOM_DELAY = "random_delay"
@@ -79,11 +84,11 @@ class Remark(StrEnum):
 
 
 class Tally(msgspec.Struct, omit_defaults=True):
-    """How often each thing has happened. Apart from the first three, the names are those of `MismatchKind`."""
+    """Counts agreements and differences. The fields from `only_there` on are named after `MismatchKind`."""
 
     both: int = 0
     once: int = 0
-    """Fires after a switch that exactly one side ran."""
+    """Fires after a cutover that exactly one side ran."""
     results: int = 0
     """Runs whose results were compared."""
     only_there: int = 0
@@ -99,33 +104,33 @@ class Tally(msgspec.Struct, omit_defaults=True):
         setattr(self, kind, getattr(self, kind) + 1)
 
 
-# ---- What is still undecided where the records end.
+# ---- Undecided fires and runs, which are carried over to the next observation.
 
 
 class FireRole(StrEnum):
-    """What a fire here means for an old scheduler."""
+    """What happened to a fire here, and what the old scheduler is therefore expected to do."""
 
     SHADOW = "shadow"
-    """It would have run here, and should run there."""
+    """The fire was only recorded here, and should run there."""
     BESIDE = "beside"
-    """It has run here, and should also run there, because the job was never switched."""
+    """The fire ran here and should also run there, because the job was never cut over."""
     TAKEN = "taken"
-    """It has run here, and must not run there."""
+    """The fire ran here after the cutover, and must not run there."""
     IDLE = "idle"
-    """It would not have run here."""
+    """The fire was skipped or missed here, or would have been."""
     UNRECORDED = "unrecorded"
-    """Nothing is known about it."""
+    """This cluster has no record of the fire."""
 
 
 class OpenFire(msgspec.Struct, gc=False, omit_defaults=True):
     """A fire for which a run of the old scheduler may still come."""
 
-    at: int
+    at: TimeNs
     role: FireRole
     reason: str = ""
-    """Why it is idle."""
+    """For the role `IDLE`, the reason why the fire did not run."""
     nodes: tuple[str, ...] = ()
-    """Its nodes here, if they are known and the old scheduler has several."""
+    """The fire's nodes here, if they are known and the old scheduler spans several machines."""
     seen: tuple[str, ...] = ()
     """The nodes on which the old scheduler has run it."""
     overlapped: bool = False
@@ -135,23 +140,24 @@ class OpenFire(msgspec.Struct, gc=False, omit_defaults=True):
 class OldStart(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A run of the old scheduler. `finished` is 0 while it is in flight."""
 
-    started: int
+    started: TimeNs
     node: str = ""
-    finished: int = 0
+    finished: TimeNs = 0
 
 
 class AwaitedResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A run here whose result is to be compared with that of the old run `started`. 0: with the last ones there."""
+    """A run here whose result is yet to be compared with the old run that began at `started`. If `started` is 0, the
+    result is compared with the old scheduler's last results."""
 
-    fire: int
-    started: int
+    fire: TimeNs
+    started: TimeNs
     node: str
 
 
 class RunDigest(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The result of a run, with checksums of its output as it is and without times. None: unknown."""
+    """A run's result, with checksums of its `exact` output and of the output without timestamps. None means unknown."""
 
-    started: int
+    started: TimeNs
     success: bool | None
     exit_code: int | None
     exact: int | None
@@ -159,88 +165,89 @@ class RunDigest(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Gap(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """So much time before `until` has no records on one of the sides."""
+    """A period that ends at `until`, for which one of the sides has no records."""
 
-    until: int
-    length: int
+    until: TimeNs
+    length: DurationNs
 
 
 # ---- The record.
 
 
 class Lane(msgspec.Struct, omit_defaults=True):
-    """The comparison with one old scheduler, up to `until`. Its records have no gap since `start`."""
+    """The comparison with the old scheduler of one machine, up to `until`. The records have no gap since `start`."""
 
-    until: int
-    start: int = 0
+    until: TimeNs
+    start: TimeNs = 0
     gaps: list[Gap] = []
-    looked: int = 0
-    """When an observation last came, even one with a problem."""
+    looked: TimeNs = 0
+    """The time of the last observation, even if it reported a problem."""
     problem: str = ""
     timezone: str = ""
     absent: bool = False
+    """Whether the old scheduler lacked the job at the last observation."""
     present: bool = False
     """Whether this scheduler has ever had the job."""
     copied: bool = False
-    """Whether the newest records came from a file."""
+    """Whether the newest records came from a log file that a user uploaded."""
     named: bool = False
-    """Whether a fire here has ever had a node of this machine's name."""
+    """Whether a fire here has ever targeted a node with this machine's name."""
 
     tally: Tally = msgspec.field(default_factory=Tally)
-    delays: tuple[int, int] | None = None
-    """The least and the most delay of the old runs that agree."""
-    offset: int = 0
-    """That of the newest fire that was earlier or later."""
-    matched: int = 0
+    delays: tuple[DurationNs, DurationNs] | None = None
+    """The shortest and the longest start delay of the old runs that matched a fire."""
+    offset: DurationNs = 0
+    """The offset of the newest mismatch of the kind `EARLIER` or `LATER`."""
+    matched: TimeNs = 0
     """The newest fire on which the sides agree."""
-    differed: int = 0
+    differed: TimeNs = 0
     """The time of the newest difference, apart from `lone`."""
     remarks: list[Remark] = []
 
-    previous: int = 0
+    previous: TimeNs = 0
     """The newest fire."""
     fires: list[OpenFire] = []
     runs: list[OldStart] = []
     """Runs whose fire may still come."""
     lone: list[Mismatch] = []
-    """Differences that are not counted yet, because they may be half of a fire that is earlier or later."""
+    """Unmatched fires and runs. They aren't counted yet: two of them may be one fire that ran earlier or later."""
     flights: list[OldStart] = []
     """Runs that may still be in flight."""
-    ended: int = 0
-    """When the newest of the other runs ended."""
+    ended: TimeNs = 0
+    """The latest end of a run that is no longer in `flights`."""
     queued: bool = False
-    """Whether the old scheduler has left out a fire since it last started a run, because that was in flight."""
+    """Whether a fire came due while an old run was in flight, and the old scheduler has started no run since."""
     awaited: list[AwaitedResult] = []
     last_results: list[RunDigest] = []
     first_runs: int = 0
-    """How many runs here have been awaited since the job was taken."""
+    """The number of runs since the cutover that were picked for comparison with `last_results`."""
 
 
 class OutputPair(msgspec.Struct, frozen=True, gc=False):
     """The ends of two outputs that are not the same."""
 
-    fire: int
+    fire: TimeNs
     there: str
     here: str
 
 
 class ComparisonRecord(msgspec.Struct, omit_defaults=True):
-    """The comparison that began at `since`, which is that of the job's `Move`."""
+    """The stored comparison of one job. `since` equals `Migration.since`, unless the record is out of date."""
 
-    since: int
+    since: TimeNs
     lanes: dict[str, Lane] = {}
-    """By machine; "" for a scheduler of many machines."""
+    """The comparisons by machine name. A scheduler that spans machines, such as Kubernetes, has the key ""."""
     mismatches: list[Mismatch] = []
-    """The newest differences of all lanes, oldest first."""
+    """The newest differences on all machines, oldest first."""
     nodes: tuple[str, ...] = ()
     """The nodes of the newest fire that had any."""
-    nodes_at: int = 0
-    revision: int = 0
+    nodes_at: TimeNs = 0
+    revision: TimeNs = 0
     """The `since` of the newest revision of the job that was compared."""
     timing: int = 0
-    """A checksum of what decides when and where that revision runs."""
-    edited: int = 0
-    """When that last changed."""
+    """A checksum of the fields that decide when and where the job runs."""
+    edited: TimeNs = 0
+    """The time at which `timing` last changed."""
     last_output: str = ""
     """The end of the newest output there."""
     outputs: OutputPair | None = None

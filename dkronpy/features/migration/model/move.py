@@ -1,4 +1,7 @@
-"""Jobs that move here from another scheduler: where they come from, what that one did, and what it is asked."""
+"""Defines the record of a job's migration from another scheduler, and the messages to the driver of that scheduler.
+
+A cutover moves the job from the old scheduler to this cluster, or back. One side runs the fires (scheduled times) up to
+the cutover time, and the other side runs the later ones."""
 
 from __future__ import annotations
 
@@ -11,8 +14,9 @@ from pydantic import Field
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, List, LongText, Text
+from dkronpy.core.values.units import TimeNs
 
-# ---- The record of a job that moves.
+# ---- The record of a migration.
 
 
 class OldScheduler(StrEnum):
@@ -35,20 +39,20 @@ class CronKind(StrEnum):
 
 
 class Counterpart(Document, frozen=True, gc=False, omit_defaults=True):
-    """The job as its old scheduler has it."""
+    """Identifies a migrated job in its old scheduler."""
 
     scheduler: Annotated[OldScheduler, CHOICE]
     name: Annotated[LongText, Field(min_length=1)]
-    """Its name there. For cron, the command as the crontab has it."""
+    """The job's name in the old scheduler. For cron, this is the command as written in the crontab."""
     place: Text = ""
     """The crontab's path (empty: the crontab of `user`), the CronJob's namespace, Dkron's URL, or dsari's configuration
     directory."""
     user: Text = ""
     """For cron, the user who runs the command. For systemd, the user whose own timer it is."""
     schedule: LongText = ""
-    """Its schedule, as written there."""
+    """The schedule in the old scheduler's syntax."""
     nodes: Annotated[List[Text], Field(max_length=MAX_ENTRIES)] = ()
-    """The nodes on whose machines the old scheduler runs. Empty: those with the job's tags."""
+    """The nodes on whose machines the old scheduler runs. If empty, the job's tags select the nodes."""
 
     @property
     def per_machine(self) -> bool:
@@ -57,29 +61,28 @@ class Counterpart(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class Switch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A request to move a job to the other side, until that is done. `asked` in ns."""
+    """A pending cutover, which the user `by` requested at the time `asked`."""
 
-    asked: int
+    asked: TimeNs
     by: str = ""
     by_hand: bool = False
-    """Whether a person stops or starts the job there, and then says when."""
+    """Whether the user stops or starts the old job manually, and then reports the cutover time."""
     nodes: tuple[str, ...] = ()
-    """The nodes that have to switch it. They are fixed when its fires begin to wait."""
+    """The nodes that must stop or resume the old job. The list is fixed when the job's fires begin to wait."""
     waiting: str = ""
-    """Why it is not done yet."""
+    """The reason why the cutover has not ended yet."""
 
 
 class Move(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A job that is compared with its counterpart since `since` (ns). `Job.shadow` says which side runs it."""
+    """Links a job to its counterpart from `since` on. While `Job.shadow` is true, the old scheduler runs the job."""
 
     counterpart: Counterpart
-    since: int
+    since: TimeNs
     switch: Switch | None = None
-    cut: int = 0
-    """Where (ns) the newest switch has cut: one side has run the fires up to this time, the other runs the later ones.
-    0: the job was never switched."""
+    cut: TimeNs = 0
+    """The newest cutover time; 0 if the job was never cut over."""
     failure: str = ""
-    """Why the newest switch was called off."""
+    """The reason why the newest cutover was cancelled."""
 
 
 # ---- What an old scheduler did.
@@ -89,15 +92,14 @@ OUTPUT_TAIL: Final = 2000
 
 
 class OldRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A run that the old scheduler started on one machine, without its retries. Times in ns. None stands for what the
-    scheduler doesn't record, or doesn't know yet."""
+    """A run that the old scheduler started on one machine, without its retries. Unknown fields are None."""
 
-    started: int
+    started: TimeNs
     node: str = ""
     """The machine; "" if the scheduler doesn't name it."""
-    fire: int | None = None
+    fire: TimeNs | None = None
     """The time for which it was scheduled."""
-    finished: int | None = None
+    finished: TimeNs | None = None
     success: bool | None = None
     exit_code: int | None = None
     output: str | None = None
@@ -106,13 +108,13 @@ class OldRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """All runs of a job that its old scheduler started in (since, until], oldest first. Times in ns.
+    """All runs of a job that its old scheduler started in (since, until], oldest first.
 
     `since` is later than was asked if the scheduler has no records from before. With a `problem`, nothing is known."""
 
     job: str
-    since: int = 0
-    until: int = 0
+    since: TimeNs = 0
+    until: TimeNs = 0
     runs: tuple[OldRun, ...] = ()
     node: str = ""
     """The machine, if each has a scheduler of its own."""
@@ -124,11 +126,11 @@ class Observation(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Why the scheduler's records can't be read, and what helps."""
 
 
-# ---- What old schedulers are asked, and what they answer.
+# ---- Requests to the drivers of old schedulers, and their responses.
 
 
 class Errand(StrEnum):
-    """What to do at an old scheduler."""
+    """An operation on jobs in an old scheduler."""
 
     OBSERVE = "observe"
     CHECK_STOP = "check_stop"
@@ -139,15 +141,15 @@ class Errand(StrEnum):
 
 
 class Subject(msgspec.Struct, frozen=True):
-    """A job that a question is about. `since` (ns) is from when on to observe it, or when its fires began to wait."""
+    """A job in a request. `since` is the start of the period to observe, or in a cutover when fires began to wait."""
 
     job: Job
     counterpart: Counterpart
-    since: int
+    since: TimeNs
 
 
 class Question(msgspec.Struct, frozen=True):
-    """An errand at the old schedulers of these jobs. `node` is the node that carries it out."""
+    """Asks `node` to carry out an operation (`errand`) on some jobs (`subjects`) in their old schedulers."""
 
     errand: Errand
     subjects: tuple[Subject, ...]
@@ -155,31 +157,31 @@ class Question(msgspec.Struct, frozen=True):
 
 
 class Switched(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """How a stop, a resumption or a check of one went. At most one of the fields after `job` is set; a check that
-    passes sets none."""
+    """The result of stopping or resuming an old job, or of checking whether that would work. At most one of the fields
+    after `job` is set; a check that passes sets none."""
 
     job: str
-    cut: int = 0
-    """It is done. After a stop, the scheduler has started the fires up to this time (ns) and starts no later one. After
-    a resumption, it starts only the later ones."""
+    cut: TimeNs = 0
+    """The cutover time, on success. After a stop, the old scheduler has started the fires up to this time and starts no
+    later one. After a resumption, it starts only the later ones."""
     absent: bool = False
     """This scheduler doesn't have the job."""
     refused: str = ""
-    """Why it can't be done, and what helps. The scheduler was seen to be as it was before the switch."""
+    """The reason why the operation is impossible, with advice. The old scheduler is known to be unchanged."""
     waiting: str = ""
-    """Why it is not done yet, or why that is unknown. The question is asked again."""
+    """The reason why the operation is unfinished, or why its outcome is unknown. The leader repeats the request."""
 
 
 class Findings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The answer to a question: an observation of each job, or how its switch went."""
+    """The response to a `DriverRequest`: for each job either an observation or a cutover result."""
 
     observations: tuple[Observation, ...] = ()
     switched: tuple[Switched, ...] = ()
 
 
-def unanswered(question: Question, why: str) -> Findings:
-    """Return the findings if it is unknown what became of a question."""
-    names = [subject.job.name for subject in question.subjects]
-    if question.errand is Errand.OBSERVE:
-        return Findings(tuple(Observation(name, node=question.node, problem=why) for name in names))
-    return Findings(switched=tuple(Switched(name, waiting=why) for name in names))
+def unanswered(request: Question, reason: str) -> Findings:
+    """Return the response that stands in for a request whose outcome is unknown."""
+    names = [subject.job.name for subject in request.subjects]
+    if request.errand is Errand.OBSERVE:
+        return Findings(tuple(Observation(name, node=request.node, problem=reason) for name in names))
+    return Findings(switched=tuple(Switched(name, waiting=reason) for name in names))

@@ -1,4 +1,4 @@
-"""A crontab that somebody has pasted, and what its lines become."""
+"""Defines the input and the result of converting a crontab that a user has pasted into the dashboard."""
 
 from __future__ import annotations
 
@@ -12,10 +12,9 @@ from dkronpy.features.migration.model.move import CronKind
 
 MAX_LINES: Final = 1000
 MAX_LINE: Final = 4000
-"""The most characters in a line."""
 
 
-def _checked(text: str) -> str:
+def _normalize_text(text: str) -> str:
     """Return the text without a byte-order mark, with `\\n` at the end of every line. Raises ValueError."""
     lines = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").removesuffix("\n").split("\n")
     if len(lines) > MAX_LINES:
@@ -31,7 +30,7 @@ class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
     which kind reads it; None leaves that to the text. `names` are those that the user has chosen, by the number of
     the line."""
 
-    text: Annotated[Value, AfterValidator(_checked)]
+    text: Annotated[Value, AfterValidator(_normalize_text)]
     system: bool | None = None
     cron: Annotated[CronKind, CHOICE] | None = None
     user: Text = ""
@@ -43,8 +42,8 @@ class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class PastedLine(NamedTuple):
-    """A line with its job, or with the `problem` that keeps it from becoming one. `existing` is the job that an earlier
-    import has made of its command."""
+    """A line with its `job`, or with the `problem` that prevents the conversion. `existing` names the job that an
+    earlier import has created for the same command."""
 
     number: int
     text: str
@@ -55,8 +54,8 @@ class PastedLine(NamedTuple):
 
 
 class PastedLines(NamedTuple):
-    """`system` is whether the lines were read as naming users, and `cron` as which kind reads them. If that is a guess
-    and matters, `cron_question` says why."""
+    """The converted lines. `system` says whether they were read with a user column, and `cron` by which cron's rules.
+    If `cron` is a guess that affects the result, `cron_question` explains the doubt."""
 
     system: bool
     cron: CronKind

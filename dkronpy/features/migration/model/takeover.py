@@ -1,12 +1,14 @@
-"""How servers agree on the one data directory of Dkron that the cluster takes over.
+"""Decides which server imports its Dkron data directory when dkronpy replaces a Dkron cluster (the "takeover").
 
-Each of Dkron's servers has left a copy of its Raft log. Raft's own rule picks one: once a majority of the voters has
-stopped, the others can't run jobs, and the newest log of that majority has every change."""
+Each of Dkron's servers has left a copy of the Raft log. Raft's own rule picks one: once a quorum of the voters has
+stopped, the others can't run jobs, and the newest log of that quorum has every change."""
 
 from __future__ import annotations
 
 import msgspec
 from msgspec.structs import replace
+
+from dkronpy.core.values.units import TimeNs
 
 
 class RaftLog(msgspec.Struct, frozen=True):
@@ -21,13 +23,12 @@ class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
     """The state of the takeover, which a cluster makes once."""
 
     logs: dict[str, RaftLog] = {}
-    """Those that the servers have offered, by server."""
+    """The log positions that servers have offered, by server name."""
     taker: str = ""
     """The server whose directory is taken over. It stays empty if the cluster already had jobs."""
-    ended: int = 0
-    """When (ns) it ended."""
+    ended: TimeNs = 0
     left_out: tuple[str, ...] = ()
-    """The first jobs that could not be taken over."""
+    """The names of the jobs that could not be imported. A long list is truncated."""
 
     @property
     def newest(self) -> str:
@@ -36,16 +37,16 @@ class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def awaited(self) -> list[str]:
-        """The voters that have not offered their logs, unless enough have. Servers may have new names by now: then it
-        takes as many logs as there were voters."""
+        """The voters that have not offered their logs; empty once a quorum has."""
         voters = self.logs[self.newest].voters
         missing = [name for name in voters if name not in self.logs]
+        # Servers may have been renamed since Dkron ran. It is then enough to have as many logs as there were voters.
         everybody = len(self.logs) >= max(len(log.voters) for log in self.logs.values())
         return [] if everybody or 2 * len(missing) < len(voters) else missing
 
-    def offering(self, name: str, log: RaftLog, *, alone: bool, used: bool, now: int) -> Takeover:
-        """Return the state after a server has offered its log. With `alone`, it does not wait for others. A cluster
-        that is `used` has jobs of its own, and takes nothing over."""
+    def offering(self, name: str, log: RaftLog, *, alone: bool, used: bool, now: TimeNs) -> Takeover:
+        """Return the state after a server has offered its log. With `alone`, the server doesn't wait for others. A
+        cluster that already has jobs imports nothing."""
         if self.ended:
             return self
         if used and not self.taker:

@@ -1,1 +1,1 @@
-"""The old schedulers: an `importer` reads the jobs of each, and a `driver` watches and switches them."""
+"""Supports the schedulers that jobs migrate from. An `importer` converts jobs; a `driver` observes and stops them."""

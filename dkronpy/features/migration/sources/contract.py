@@ -1,4 +1,7 @@
-"""What the driver of an old scheduler does."""
+"""Defines the interface to an old scheduler, such as cron, from which jobs are migrated to this cluster.
+
+A job's counterpart is the same job in the old scheduler. A cutover stops or resumes the counterpart. One side runs the
+fires (scheduled times) up to the cutover time, and the other side runs the later ones."""
 
 from __future__ import annotations
 
@@ -10,8 +13,8 @@ from dkronpy.features.migration.model.move import Observation, OldScheduler, Sub
 
 
 class Driver(ABC):
-    """Reads and switches the jobs of one kind of scheduler. Its methods block, for some seconds at most. Each returns
-    one result for each subject, in their order. What can be expected to go wrong is part of that result."""
+    """Observes, stops and resumes the jobs of one kind of scheduler. Methods block for a few seconds at most, and
+    return one result for each subject, in order. Expected failures are part of the result, not exceptions."""
 
     @abstractmethod
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
@@ -19,25 +22,23 @@ class Driver(ABC):
 
     @abstractmethod
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
-        """Return the same from a copy of the scheduler's records: an observation for each job and machine in it.
-        `timezone` is that of times without one. Raises ValueError, which says what the file should be."""
+        """Return an observation for each job and machine in a copy of the scheduler's log. `timezone` applies to times
+        without a zone. Raises ValueError, which says what the file should be."""
 
     @abstractmethod
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        """Return whether `switch` would work at once, and change nothing. Fires wait during a switch, so what would
-        delay it is a reason for `waiting` here."""
+        """Return whether `cut_over` would work at once, and change nothing. The job doesn't run during a cutover, so
+        report anything that would delay the cutover as `waiting`."""
 
     @abstractmethod
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        """Stop the counterparts, or with `active` let them run again. The job's fires after the subject's `since` wait
-        here until the cut says whose they are.
+        """Stop the counterparts, or resume them if `active` is set. Meanwhile, fires after a subject's `since` wait.
 
-        The caller may die at any point, and ask again much later. So this must go on from whatever it finds, and then
-        return a cut that divides the fires in the same way. A resumed scheduler must not catch up fires from before
-        the cut. If the job's runs must not overlap, a stop is only done when none is in flight there."""
+        The caller may die at any point and repeat the call much later. So continue from any state, and return a cutover
+        time that divides the fires in the same way. A resumed scheduler must not catch up on fires before that time. If
+        the job's runs must not overlap, a stop is only complete when no old run is in flight."""
 
 
 def driver_of(scheduler: OldScheduler) -> Driver:
-    """Return the driver of a kind of scheduler."""
     driver: Driver = import_module(f"{__package__}.{scheduler}.driver").DRIVER
     return driver

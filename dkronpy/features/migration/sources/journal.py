@@ -1,4 +1,4 @@
-"""Reads systemd's journal with `journalctl`."""
+"""Reads systemd's journal with `journalctl`, to find the runs of cron jobs and systemd timers."""
 
 from __future__ import annotations
 
@@ -11,14 +11,13 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
-_TIME_LIMIT: Final = 15
-"""How many seconds `journalctl` may take."""
+_TIMEOUT_SECONDS: Final = 15
 
-_Value = str | list[int | str | list[int] | None] | None
-"""A field in JSON: a text, the bytes of one that is not printable, or several of these."""
-_DECODER: Final = msgspec.json.Decoder(dict[str, _Value])
+_FieldValue = str | list[int | str | list[int] | None] | None
+"""A journal field in JSON: a string, the bytes of an unprintable string, or a list of these."""
+_ENTRY_DECODER: Final = msgspec.json.Decoder(dict[str, _FieldValue])
 
 
 class JournalError(Exception):
@@ -26,9 +25,9 @@ class JournalError(Exception):
 
 
 class JournalEntry(NamedTuple):
-    """An entry of the journal, written at `time` (ns). `fields` are named as there, such as `MESSAGE`."""
+    """An entry of the journal. `fields` has the journal's field names, such as `MESSAGE`."""
 
-    time: int
+    time: TimeNs
     fields: Mapping[str, str]
 
 
@@ -39,44 +38,44 @@ def parse_journal(lines: Iterable[bytes]) -> Iterator[JournalEntry]:
         if not line or line.startswith(b"-- "):
             continue
         try:
-            fields = {name: _text(value) for name, value in _DECODER.decode(line).items()}
+            fields = {name: _decode_field(value) for name, value in _ENTRY_DECODER.decode(line).items()}
             time = int(fields.get("_SOURCE_REALTIME_TIMESTAMP") or fields["__REALTIME_TIMESTAMP"])
         except (ValueError, KeyError, msgspec.DecodeError):
             raise ValueError(f"line {number} is not an entry from `journalctl -o json`") from None
         yield JournalEntry(time * 1000, fields)
 
 
-def _text(value: _Value) -> str:
+def _decode_field(value: _FieldValue) -> str:
     if not isinstance(value, list):
         return value or ""
     if value and not isinstance(value[0], int):
-        return _text([*value[0]] if isinstance(value[0], list) else value[0])
+        return _decode_field([*value[0]] if isinstance(value[0], list) else value[0])
     return bytes(byte for byte in value if isinstance(byte, int)).decode(errors="replace")
 
 
-def read_journal(arguments: Sequence[str], since: int) -> Generator[JournalEntry, None, None]:
-    """Yield the entries that `journalctl` selects with these options and matches, from the second of `since` (ns) on.
+def read_journal(arguments: Sequence[str], since: TimeNs) -> Generator[JournalEntry, None, None]:
+    """Yield the entries that `journalctl` selects with these options and matches, from the second of `since` on.
     Raises JournalError. What this user may not see is left out silently: `journal_start` finds that out."""
-    return _entries([f"--since=@{max(since // SECOND, 1)}", *arguments])
+    return _run_journalctl([f"--since=@{max(since // SECOND, 1)}", *arguments])
 
 
-def journal_start(*, system: bool = True) -> int:
-    """Return the time (ns) of the oldest entry of the system's journal, or of any that this user may see. Raises
+def journal_start(*, system: bool = True) -> TimeNs:
+    """Return the time of the oldest entry of the system's journal, or of any that this user may see. Raises
     JournalError if there is none."""
-    with closing(_entries(["--system"] if system else [])) as entries:
+    with closing(_run_journalctl(["--system"] if system else [])) as entries:
         if first := next(entries, None):
             return first.time
     raise JournalError("the journal is empty, or systemd-journald doesn't run")
 
 
-def _entries(arguments: Sequence[str]) -> Generator[JournalEntry, None, None]:
+def _run_journalctl(arguments: Sequence[str]) -> Generator[JournalEntry, None, None]:
     command = ["journalctl", "--no-pager", "--all", "--output=json", *arguments]
     with tempfile.TemporaryFile() as errors:
         try:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
         except OSError as error:
             raise JournalError(f"cannot run journalctl: {error.strerror}") from error
-        timer = threading.Timer(_TIME_LIMIT, process.kill)
+        timer = threading.Timer(_TIMEOUT_SECONDS, process.kill)
         with process:
             timer.start()
             try:
@@ -89,12 +88,12 @@ def _entries(arguments: Sequence[str]) -> Generator[JournalEntry, None, None]:
                 process.kill()
         errors.seek(0)
         if process.returncode:
-            raise JournalError(_failure(process.returncode, errors.read().decode(errors="replace")))
+            raise JournalError(_describe_failure(process.returncode, errors.read().decode(errors="replace")))
 
 
-def _failure(code: int, errors: str) -> str:
+def _describe_failure(code: int, errors: str) -> str:
     if code < 0:
-        return f"journalctl did not finish within {_TIME_LIMIT}s"
+        return f"journalctl did not finish within {_TIMEOUT_SECONDS}s"
     if "permission" in errors.lower():
         return "the agent may not read the journal: add its user to the group systemd-journal, and restart it"
     return f"journalctl failed: {errors.strip().rpartition(chr(10))[2] or f'exit code {code}'}"

@@ -21,16 +21,15 @@ from dkronpy.features.migration.importer.mapped import JobDraft, Mapped, shell_l
 from dkronpy.features.migration.sources.cron.lines import legible
 from dkronpy.util.files.text import FormatError
 
-_COMMAND: Final = re.compile(r"command\[([^\]]+)\]")
-_MACRO: Final = re.compile(r"\$([^$]*)(\$?)")
-_TIMEOUT: Final = 60
-"""NRPE's default for `command_timeout`, in seconds."""
-_DEEPEST: Final = 10
-"""The maximum depth of includes."""
-_COPY: Final = re.compile(r"(.+?)(?<!^/usr/local)/(?:etc/nagios|usr/local/nagios/etc)/.+")
-"""A file in NRPE's usual directories, in a copy of a machine."""
-_USED: Final = frozenset({"command_prefix", "command_timeout", "nrpe_user", "nrpe_group"})
-_KNOWN: Final = _USED | {
+_COMMAND_KEY_PATTERN: Final = re.compile(r"command\[([^\]]+)\]")
+_MACRO_PATTERN: Final = re.compile(r"\$([^$]*)(\$?)")
+_DEFAULT_TIMEOUT_SECONDS: Final = 60
+"""NRPE's default for `command_timeout`."""
+_MAX_INCLUDE_DEPTH: Final = 10
+_COPIED_PATH_PATTERN: Final = re.compile(r"(.+?)(?<!^/usr/local)/(?:etc/nagios|usr/local/nagios/etc)/.+")
+"""Matches NRPE's usual directories below a copy of another machine's files. The group is the root of the copy."""
+_USED_SETTINGS: Final = frozenset({"command_prefix", "command_timeout", "nrpe_user", "nrpe_group"})
+_KNOWN_SETTINGS: Final = _USED_SETTINGS | {
     *("allow_bash_command_substitution", "allow_weak_random_seed", "allowed_hosts", "connection_timeout", "debug"),
     *("disable_syslog", "dont_blame_nrpe", "keep_env_vars", "listen_queue_size", "log_facility", "log_file"),
     *("max_commands", "nasty_metachars", "pid_file", "server_address", "server_port"),
@@ -38,7 +37,7 @@ _KNOWN: Final = _USED | {
 """NRPE's settings, except commands, includes and those that begin with `ssl_`."""
 
 
-class _Line(NamedTuple):
+class _NrpeLine(NamedTuple):
     place: str
     key: str
     value: str
@@ -46,28 +45,29 @@ class _Line(NamedTuple):
 
 
 class Options(NamedTuple):
-    """`schedule` is for every check: NRPE has none, because Nagios calls it."""
+    """The user's options. `schedule` applies to every check: NRPE has no schedules, because Nagios calls it."""
 
     schedule: str
     prefix: str = ""
     concurrency_group: str = ""
 
 
-def read_nrpe(path: Path, options: Options, note: Callable[[str], None] = lambda _: None) -> list[Mapped]:
-    """Return the checks in a file and the files that it includes. Calls `note` with a message on each that is missing.
-    A line that can't be read becomes a job with a problem.
+def read_nrpe(path: Path, options: Options, warn: Callable[[str], None] = lambda _: None) -> list[Mapped]:
+    """Return the checks in a file and the files that it includes. Call `warn` for each unreadable include and unknown
+    setting. An invalid line becomes a job with a problem.
 
     Raises OSError, and ValueError, which names the line."""
-    copy = _COPY.fullmatch(os.path.abspath(path))
-    lines = list(_lines(path, Machine(Path(copy[1])) if copy else HERE, (), note))
-    settings = {line.key: line for line in lines if line.key in _USED and line.value}
-    checks = {match[1]: line for line in lines if (match := _COMMAND.fullmatch(line.key))}
+    copy = _COPIED_PATH_PATTERN.fullmatch(os.path.abspath(path))
+    lines = list(_read_with_includes(path, Machine(Path(copy[1])) if copy else HERE, (), warn))
+    settings = {line.key: line for line in lines if line.key in _USED_SETTINGS and line.value}
+    checks = {match[1]: line for line in lines if (match := _COMMAND_KEY_PATTERN.fullmatch(line.key))}
     for line in lines:
-        if line.key and line.key not in _KNOWN and not line.key.startswith("ssl_") and not _COMMAND.fullmatch(line.key):
-            note(f"{line.place}: NRPE knows no setting {line.key[:60]!r}, so it is left out")
+        known = line.key in _KNOWN_SETTINGS or line.key.startswith("ssl_") or _COMMAND_KEY_PATTERN.fullmatch(line.key)
+        if line.key and not known:
+            warn(f"{line.place}: NRPE knows no setting {line.key[:60]!r}, so it is left out")
     names = Names(options.prefix)
-    common = _common(settings)
-    jobs = [_job(name, line, settings, common, options, names.new(name)) for name, line in checks.items()]
+    common = _build_common_config(settings)
+    jobs = [_convert_check(name, line, settings, common, options, names.new(name)) for name, line in checks.items()]
     for line in lines:
         if not line.key:
             name = names.new(f"line-{line.place.rpartition(' ')[2]}")
@@ -75,12 +75,12 @@ def read_nrpe(path: Path, options: Options, note: Callable[[str], None] = lambda
     return jobs
 
 
-def _common(settings: dict[str, _Line]) -> dict[str, str]:
+def _build_common_config(settings: dict[str, _NrpeLine]) -> dict[str, str]:
     """Return the part of `executor_config` that all checks share. Raises ValueError."""
     for line in settings.values():
         if line.problem:
             raise ValueError(f"{line.place}: {line.problem}")
-    config = {"timeout": f"{_TIMEOUT}s", "exit_codes": "nagios"}
+    config = {"timeout": f"{_DEFAULT_TIMEOUT_SECONDS}s", "exit_codes": "nagios"}
     if line := settings.get("command_timeout"):
         timeout = line.value.partition(":")[0].strip()
         if not re.fullmatch(r"0*[1-9][0-9]{0,7}", timeout, re.ASCII):
@@ -92,15 +92,15 @@ def _common(settings: dict[str, _Line]) -> dict[str, str]:
     return config
 
 
-def _job(
-    name: str, line: _Line, settings: dict[str, _Line], common: dict[str, str], options: Options, job: str
+def _convert_check(
+    name: str, line: _NrpeLine, settings: dict[str, _NrpeLine], common: dict[str, str], options: Options, job: str
 ) -> Mapped:
     draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
     if line.problem:
         return Mapped(job, {}, draft.origin, line.place, problem=f"{line.place}: {line.problem}")
     prefix = settings.get("command_prefix")
     command = f"{prefix.value} {line.value}" if prefix else line.value
-    if any(match[1].startswith("ARG") for match in _MACRO.finditer(command)):
+    if any(match[1].startswith("ARG") for match in _MACRO_PATTERN.finditer(command)):
         draft.problem = (
             f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: write them into the command"
         )
@@ -111,7 +111,8 @@ def _job(
             ChangeKind.MEANING,
             "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't",
         )
-    command = _MACRO.sub(lambda match: match[0] if match[1] else "$", command)
+    # NRPE reads $$ as one dollar sign.
+    command = _MACRO_PATTERN.sub(lambda match: match[0] if match[1] else "$", command)
     draft.document |= {
         "schedule": options.schedule,
         "concurrency": "forbid",
@@ -139,32 +140,34 @@ def _interval(schedule: str) -> str:
         return ""
 
 
-def _lines(path: Path, machine: Machine, above: tuple[Path, ...], note: Callable[[str], None]) -> Iterator[_Line]:
+def _read_with_includes(
+    path: Path, machine: Machine, including_files: tuple[Path, ...], warn: Callable[[str], None]
+) -> Iterator[_NrpeLine]:
     """Yield settings in order, with included files in place."""
-    if path in above or len(above) >= _DEEPEST:
-        raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*above, path)))}")
+    if path in including_files or len(including_files) >= _MAX_INCLUDE_DEPTH:
+        raise ValueError(f"{path} includes itself: {' → '.join(map(str, (*including_files, path)))}")
     try:
         text = read_lines(machine.file(path))
     except FormatError as error:
         raise ValueError(f"{path}: {error}") from error
-    for line in _settings(text, path):
+    for line in _parse_settings(text, path):
         if line.key not in ("include", "include_file", "include_dir"):
             yield line
             continue
-        given = path.parent / line.value
+        included = path.parent / line.value
         if machine.is_copy:
-            given = machine.here(machine.there(path).parent / line.value)
-        for part in _files(given, machine) if line.key == "include_dir" else (given,):
+            included = machine.here(machine.there(path).parent / line.value)
+        for part in _list_include_dir(included, machine) if line.key == "include_dir" else (included,):
             try:
-                yield from _lines(part, machine, (*above, path), note)
+                yield from _read_with_includes(part, machine, (*including_files, path), warn)
             except OSError as error:
-                why = f"can't read {part}: {error.strerror}"
-                note(f"{line.place}: {line.key}={line.value} is left out, as in NRPE: {why}")
+                reason = f"can't read {part}: {error.strerror}"
+                warn(f"{line.place}: {line.key}={line.value} is left out, as in NRPE: {reason}")
 
 
-def _settings(text: str, path: Path) -> list[_Line]:
-    """Return the lines of one file. Those that are no setting have no key."""
-    lines: list[_Line] = []
+def _parse_settings(text: str, path: Path) -> list[_NrpeLine]:
+    """Return the lines of one file. A line that is not a setting has an empty key."""
+    lines: list[_NrpeLine] = []
     continued = False
     for number, line in enumerate(map(str.strip, text.split("\n")), 1):
         if not line or line.startswith("#"):
@@ -175,14 +178,14 @@ def _settings(text: str, path: Path) -> list[_Line]:
             problem = "NRPE doesn't join lines that end with a backslash: write the command on one line"
             lines[-1] = lines[-1]._replace(problem=problem)
         elif not equals or not key:
-            lines.append(_Line(place, "", "", f"{line[:60]!r} is not NAME=VALUE"))
+            lines.append(_NrpeLine(place, "", "", f"{line[:60]!r} is not NAME=VALUE"))
         else:
-            lines.append(_checked(_Line(place, key, value)))
+            lines.append(_validate_line(_NrpeLine(place, key, value)))
         continued = line.endswith("\\")
     return lines
 
 
-def _checked(line: _Line) -> _Line:
+def _validate_line(line: _NrpeLine) -> _NrpeLine:
     value = legible(line.value)
     try:
         check_text(line.key + value)
@@ -191,7 +194,7 @@ def _checked(line: _Line) -> _Line:
     return line._replace(value=value)
 
 
-def _files(folder: Path, machine: Machine) -> list[Path]:
+def _list_include_dir(folder: Path, machine: Machine) -> list[Path]:
     """Return the files of an `include_dir` in NRPE's order; the directory itself if it can't be read."""
     files: list[Path] = []
     try:
@@ -199,7 +202,7 @@ def _files(folder: Path, machine: Machine) -> list[Path]:
             if path.suffix == ".cfg":
                 files += [path] if machine.file(path).is_file() else []
             elif machine.file(path).is_dir() and not path.name.startswith("."):
-                files += _files(path, machine)
+                files += _list_include_dir(path, machine)
     except OSError:
         return [folder]
     return files

@@ -1,1 +1,1 @@
-"""Writes moves and comparisons to the store."""
+"""Stores the migrations of jobs from other schedulers, and the comparisons with those schedulers."""

@@ -1,4 +1,8 @@
-"""Keeps the comparisons of jobs with their old schedulers. Their records are not mirrored."""
+"""Reads and updates the stored comparisons between migrated jobs and their old schedulers.
+
+An observation lists the old scheduler's runs in a period. This module loads the cluster's own executions of that period
+and lets `compare` merge both into the job's record. The records are not in the mirror (the in-memory copy of the
+store)."""
 
 from __future__ import annotations
 
@@ -11,6 +15,7 @@ from typing import Final, NamedTuple
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
 from dkronpy.core.planner.timing.backlog import cut, owed_ranges
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.compare.doubling import runs_twice
 from dkronpy.features.migration.compare.folding import admit, fold, fold_results, is_news, needed_since, resumes_at
 from dkronpy.features.migration.compare.results import OwnResults
@@ -29,15 +34,15 @@ from dkronpy.storage.store.contract import MAX_BYTES, MOST, Entry, Guard, Put, S
 log = logging.getLogger(__name__)
 
 STEP: Final = 1000
-"""The most fires to fold in before other tasks get a turn."""
-_PAGE: Final = 1000
-_SAME_FIRE: Final = 1000
-"""By how many ns the group of a run may be later than its fire."""
-_NOT_RUN: Final = frozenset({State.SKIPPED, State.MISSED})
+"""After this many fires, other tasks of the event loop get a turn."""
+_EXECUTIONS_PER_PAGE: Final = 1000
+_MAX_GROUP_OFFSET_NS: Final = 1000
+"""The history is searched by a run's `group` number, which can be this much greater than the run's fire time."""
+_NOT_RUN_STATES: Final = frozenset({State.SKIPPED, State.MISSED})
 
 
-class _Folded(NamedTuple):
-    """A job's new record, and how it is written."""
+class _RecordUpdate(NamedTuple):
+    """A job's new record, with the guarded write that stores it."""
 
     job: str
     record: ComparisonRecord
@@ -46,76 +51,80 @@ class _Folded(NamedTuple):
 
 
 class Comparisons(Writer):
-    """Methods raise StoreError and HistoryError."""
+    """Caches and writes the comparison records. Its methods raise StoreError and HistoryError."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], history: History, jobs: Jobs) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, jobs: Jobs) -> None:
         super().__init__(store, mirror, now)
         self._history = history
         self._jobs = jobs
-        self._known: dict[str, Versioned[ComparisonRecord]] = {}
+        self._cache: dict[str, Versioned[ComparisonRecord]] = {}
         """The records as they were last read or written. They are never changed in place."""
-        self._adding = asyncio.Lock()
+        self._add_lock = asyncio.Lock()
 
     async def records(self, names: Sequence[str] | None = None) -> dict[str, ComparisonRecord]:
-        """Return the records of these jobs, or of all. A job has none until its old scheduler has been looked at."""
+        """Return the records of these jobs, or of all. A job has none until its old scheduler has been polled."""
         if names is None:
-            self._known = dict(self._decoded(entry) for entry in await self._list())
+            self._cache = dict(self._decode_entry(entry) for entry in await self._list())
         else:
             await self._read(names)
-        records = {name: self._current(name) for name in (self._known if names is None else names)}
+        records = {name: self._cached_record(name) for name in (self._cache if names is None else names)}
         return {name: record for name, record in records.items() if record is not None}
 
-    async def wanted_since(self) -> dict[str, int]:
-        """Return, for each job with a counterpart, after which time (ns) its old runs are still needed. Dependent jobs
-        need none, and are left out."""
-        moves = {job.name: move for job, move in moving_jobs(self._mirror) if not job.parents}
-        records = await self.records() if moves else {}
-        return {name: needed_since(records[name]) if name in records else move.since for name, move in moves.items()}
+    async def wanted_since(self) -> dict[str, TimeNs]:
+        """Return for each migrated job without parents the time after which its old runs are still needed."""
+        migrations = {job.name: migration for job, migration in moving_jobs(self._mirror) if not job.parents}
+        records = await self.records() if migrations else {}
+        return {
+            name: needed_since(records[name]) if name in records else migration.since
+            for name, migration in migrations.items()
+        }
 
     def running_twice(self) -> list[str]:
-        """Return the jobs that were taken, but that their old schedulers run as well. This goes by the records as they
-        were last read or written, so it is only current on the leader."""
+        """Return the jobs that their old schedulers still run after the cutover. The result comes from cached records,
+        so it is only current on the leader."""
         now = self._now()
         return [
             job.name
-            for job, move in moving_jobs(self._mirror)
-            if (record := self._current(job.name)) is not None and runs_twice(job, move, record, now)
+            for job, migration in moving_jobs(self._mirror)
+            if (record := self._cached_record(job.name)) is not None and runs_twice(job, migration, record, now)
         ]
 
     async def add(self, observations: Iterable[Observation], *, copied: bool = False) -> None:
-        """Fold observations into their jobs' records. They may overlap, and may repeat earlier ones. `copied` ones come
-        from a file. Those of jobs without a counterpart are ignored."""
+        """Merge observations into their jobs' records. Observations may overlap or repeat. They are ignored for jobs
+        that are not being migrated."""
         by_job: dict[str, list[Observation]] = {}
-        for seen in sorted(observations, key=lambda seen: seen.since):
-            by_job.setdefault(seen.job, []).append(seen)
+        for observation in sorted(observations, key=lambda observation: observation.since):
+            by_job.setdefault(observation.job, []).append(observation)
         names = sorted(by_job)
-        async with self._adding:
+        async with self._add_lock:
             for first in range(0, len(names), MOST // 2):
-                some = {name: by_job[name] for name in names[first : first + MOST // 2]}
-                await self._read([name for name in some if name not in self._known])
-                while not await self._add(some, copied=copied):
-                    await self._read(list(some))
+                batch = {name: by_job[name] for name in names[first : first + MOST // 2]}
+                await self._read([name for name in batch if name not in self._cache])
+                while not await self._add(batch, copied=copied):
+                    await self._read(list(batch))
 
     # ---- The store.
 
     async def _add(self, by_job: dict[str, list[Observation]], *, copied: bool) -> bool:
-        """Return False if another server has changed one of the records or moves."""
-        changed: list[_Folded] = []
+        """Update and store the records. Return False if another server has changed a record or a migration."""
+        changed: list[_RecordUpdate] = []
         for name, observations in by_job.items():
-            move, old = move_of(self._mirror, name), self._current(name)
-            if move is None or (job := self._mirror.jobs[name].value).parents:
+            migration, old = move_of(self._mirror, name), self._cached_record(name)
+            if migration is None or (job := self._mirror.jobs[name].value).parents:
                 continue
             key = self._keys.of(COMPARISONS)(name)
-            guards = [guard(key, self._known.get(name))]
-            if old is None:  # the move must not have ended, or the record would stay for ever
+            guards = [guard(key, self._cache.get(name))]
+            if old is None:  # the migration must not have ended, or the record would stay for ever
                 guards.append(guard(self._keys.of(MOVES)(name), self._mirror.table(MOVES)[name]))
-            record = ComparisonRecord(move.since) if old is None else COMPARISONS.decode(encode(old))
-            for seen in _in_turns(observations):
-                await self._fold(record, job, move, [s for s in seen if admit(record, s, self._now(), copied=copied)])
+            # Encoding and decoding makes a deep copy. The cached record must stay unchanged in case the commit fails.
+            record = ComparisonRecord(migration.since) if old is None else COMPARISONS.decode(encode(old))
+            for seen in _split_into_rounds(observations):
+                accepted = [each for each in seen if admit(record, each, self._now(), copied=copied)]
+                await self._merge(record, job, migration, accepted)
             if copied or is_news(old, record):
-                changed.append(_Folded(name, record, guards, Put(key, encode(record))))
+                changed.append(_RecordUpdate(name, record, guards, Put(key, encode(record))))
         while changed:
-            count = _fitting([len(each.put.value) for each in changed])
+            count = _count_fitting([len(each.put.value) for each in changed])
             batch, changed = changed[:count], changed[count:]
             try:
                 revision = await self._commit([g for each in batch for g in each.guards], [each.put for each in batch])
@@ -124,28 +133,28 @@ class Comparisons(Writer):
                 continue
             if revision is None:
                 return False
-            self._known |= {each.job: Versioned(each.record, revision) for each in batch}
+            self._cache |= {each.job: Versioned(each.record, revision) for each in batch}
         return True
 
-    def _current(self, name: str) -> ComparisonRecord | None:
-        """Return the job's record, unless that belongs to an earlier move."""
-        known, move = self._known.get(name), move_of(self._mirror, name)
-        return None if known is None or move is None or known.value.since != move.since else known.value
+    def _cached_record(self, name: str) -> ComparisonRecord | None:
+        """Return the job's cached record, unless it belongs to an earlier migration."""
+        cached, migration = self._cache.get(name), move_of(self._mirror, name)
+        return None if cached is None or migration is None or cached.value.since != migration.since else cached.value
 
-    def _decoded(self, entry: Entry) -> tuple[str, Versioned[ComparisonRecord]]:
+    def _decode_entry(self, entry: Entry) -> tuple[str, Versioned[ComparisonRecord]]:
         name = self._keys.split(entry.key)[1]
-        known = self._known.get(name)
-        if known is None or known.revision != entry.revision:
-            known = Versioned(COMPARISONS.decode(entry.value), entry.revision)
-        return name, known
+        cached = self._cache.get(name)
+        if cached is None or cached.revision != entry.revision:
+            cached = Versioned(COMPARISONS.decode(entry.value), entry.revision)
+        return name, cached
 
     async def _read(self, names: Sequence[str]) -> None:
         entries = await self._store.get_all([self._keys.of(COMPARISONS)(name) for name in names])
         for name, entry in zip(names, entries, strict=True):
             if entry is None:
-                self._known.pop(name, None)
+                self._cache.pop(name, None)
             else:
-                self._known[name] = self._decoded(entry)[1]
+                self._cache[name] = self._decode_entry(entry)[1]
 
     async def _list(self) -> list[Entry]:
         entries: list[Entry] = []
@@ -155,68 +164,72 @@ class Comparisons(Writer):
             if not page.more:
                 return entries
 
-    # ---- This side's records.
+    # ---- This cluster's own executions.
 
-    async def _fold(self, record: ComparisonRecord, job: Job, move: Move, seen: Sequence[Observation]) -> None:
-        """Fold in an admitted observation of each of some machines."""
-        if not seen:
+    async def _merge(
+        self, record: ComparisonRecord, job: Job, migration: Move, observations: Sequence[Observation]
+    ) -> None:
+        """Merge accepted observations into the record. Each observation must be from a different machine."""
+        if not observations:
             return
-        after = min(resumes_at(record, one) for one in seen)
-        until = min(max(one.until for one in seen), self._decided(job, move))
+        after = min(resumes_at(record, observation) for observation in observations)
+        until = min(max(observation.until for observation in observations), self._decided_until(job, migration))
         revisions: list[tuple[int, Job | None]] = [(job.since, job)]
         if after < min(job.since, until):
             revisions = [(edit.since, edit.job) for edit in await self._jobs.edits(job.name)]
         for revision, start, end in cut([(after, until)], revisions):
-            terms = Terms(revision, move)
+            rules = Terms(revision, migration)
             while start < end:
-                times = list(islice(terms.times(start, end), STEP))
+                times = list(islice(rules.times(start, end), STEP))
                 stop = times[-1] if len(times) == STEP else end
                 executions: list[Execution] = []
                 if times or start == revision.since:  # just after an edit, the earlier revision may still have fired
-                    executions = await self._executions(job.name, start, stop, min(times, default=0))
-                fires = own_fires(terms, executions, start, stop)
-                for one in seen:
-                    fold(record, terms, one, fires, stop)
+                    executions = await self._read_executions(job.name, start, stop, min(times, default=0))
+                fires = own_fires(rules, executions, start, stop)
+                for observation in observations:
+                    fold(record, rules, observation, fires, stop)
                 start = stop
                 await asyncio.sleep(0)
-        if awaited := {awaited.fire for one in seen for awaited in record.lanes[one.node].awaited}:
-            results = await self._results(job.name, awaited)
-            for one in seen:
-                fold_results(record, Terms(job, move), one, results)
+        if awaited := {awaited.fire for each in observations for awaited in record.lanes[each.node].awaited}:
+            results = await self._read_results(job.name, awaited)
+            for observation in observations:
+                fold_results(record, Terms(job, migration), observation, results)
 
-    def _decided(self, job: Job, move: Move) -> int:
+    def _decided_until(self, job: Job, migration: Move) -> TimeNs:
         """Return the time up to which all of the job's fires are decided and stored, and none still waits."""
         cursor, state = self._mirror.cursor, self._mirror.states.get(job.name)
-        if cursor is None or state is None or state.value.adopted != job.since or job.waits or move.switch is not None:
+        in_cutover = job.waits or migration.switch is not None
+        if cursor is None or state is None or state.value.adopted != job.since or in_cutover:
             return 0
         behind, now = max(cursor.value.after(job.name), state.value.decided, job.since), self._now()
         owed = [after for after, _ in owed_ranges(job.name, cursor.value, state.value, ())]
-        undecided = next(Terms(job, move).times(min([behind, *owed]), now), now + 1)
+        undecided = next(Terms(job, migration).times(min([behind, *owed]), now), now + 1)
         in_store = (stored.value for stored in self._mirror.executions.get(job.name, {}).values())
         return min([undecided, *(execution.fire for execution in in_store if _may_be_missed(execution))]) - 1
 
-    async def _executions(self, name: str, after: int, until: int, first: int) -> list[Execution]:
-        """Return the job's records in (after, until], and a merged one that has the `first` fire. A record is in the
-        history before it leaves the store, so the store is read first."""
+    async def _read_executions(self, name: str, after: TimeNs, until: TimeNs, first: TimeNs) -> list[Execution]:
+        """Return the job's executions in (after, until]. If the fire `first` is part of an earlier record that stands
+        for several skipped or missed fires, include that record."""
+        # An execution enters the history before it leaves the store. Reading the store first therefore misses none.
         in_store = [stored.value for stored in self._mirror.executions.get(name, {}).values()]
         await self._history.catch_up()
-        query, cursor = Query(job=name, since=after + 1, until=until + _SAME_FIRE), None
+        query, cursor = Query(job=name, since=after + 1, until=until + _MAX_GROUP_OFFSET_NS), None
         executions = {execution.key: execution for execution in in_store}
         while True:
-            page = await self._history.query(query, limit=_PAGE, cursor=cursor)
+            page = await self._history.query(query, limit=_EXECUTIONS_PER_PAGE, cursor=cursor)
             executions |= {execution.key: execution for execution in page.executions}
             if (cursor := page.cursor) is None:
                 break
         if not any(execution.fire == first for execution in executions.values()):
-            before = await self._history.query(Query(job=name, until=after, states=_NOT_RUN), limit=1)
+            before = await self._history.query(Query(job=name, until=after, states=_NOT_RUN_STATES), limit=1)
             executions |= {execution.key: execution for execution in before.executions}
         return list(executions.values())
 
-    async def _results(self, name: str, fires: set[int]) -> OwnResults:
+    async def _read_results(self, name: str, fires: set[int]) -> OwnResults:
         """Return the results of these fires. The output of a run is complete once it has left the store."""
         in_store = {stored.value.fire for stored in self._mirror.executions.get(name, {}).values()}
         last: dict[tuple[int, str], Execution] = {}
-        executions = await self._executions(name, min(fires) - 1, max(fires), min(fires))
+        executions = await self._read_executions(name, min(fires) - 1, max(fires), min(fires))
         for execution in sorted(executions, key=lambda execution: execution.attempt):
             if execution.trigger is Trigger.SCHEDULE and execution.fire in fires and execution.fire not in in_store:
                 last[execution.fire, execution.node] = execution
@@ -236,19 +249,19 @@ def _may_be_missed(execution: Execution) -> bool:
     return unstarted and execution.trigger is Trigger.SCHEDULE
 
 
-def _in_turns(observations: Sequence[Observation]) -> list[list[Observation]]:
-    """Split a job's observations so that no turn has two of one machine."""
-    turns: list[list[Observation]] = []
-    taken: dict[str, int] = {}
-    for seen in observations:
-        turn = taken[seen.node] = taken.get(seen.node, -1) + 1
-        if turn == len(turns):
-            turns.append([])
-        turns[turn].append(seen)
-    return turns
+def _split_into_rounds(observations: Sequence[Observation]) -> list[list[Observation]]:
+    """Split a job's observations into rounds, each with at most one observation of each machine."""
+    rounds: list[list[Observation]] = []
+    last_round: dict[str, int] = {}
+    for observation in observations:
+        index = last_round[observation.node] = last_round.get(observation.node, -1) + 1
+        if index == len(rounds):
+            rounds.append([])
+        rounds[index].append(observation)
+    return rounds
 
 
-def _fitting(sizes: Sequence[int]) -> int:
+def _count_fitting(sizes: Sequence[int]) -> int:
     """Return how many records of these sizes fit into a commit with two guards each; at least one."""
     count, room = 1, MAX_BYTES // 2 - sizes[0]
     while count < min(len(sizes), MOST // 3) and (room := room - sizes[count]) > 0:

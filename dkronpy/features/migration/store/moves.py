@@ -1,4 +1,7 @@
-"""Writes the records of jobs that move here from other schedulers, and the revisions that switch them."""
+"""Writes the records of jobs that are migrated from other schedulers, for the API and the leader.
+
+A job's counterpart is the same job in the old scheduler, which runs it while `Job.shadow` is true. A cutover moves the
+job to the other side; `model/switching.py` explains its steps."""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.job import Job
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.kinds import COMPARISONS, MOVES
 from dkronpy.features.migration.model.move import Counterpart, Move, Switch
 from dkronpy.features.migration.model.switching import revisions, waiting_revision
@@ -17,32 +21,36 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import JobNotFound, Owned, WriteHooks, Writer, WrongSide, guard
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
+_Update = tuple[Sequence[Job], Move]
+"""The new revisions of a job and its new migration, which are committed together."""
+
 
 def move_of(mirror: Mirror, name: str) -> Move | None:
-    """Return the move of a job. An earlier release leaves it in the store when it deletes the job."""
-    job, move = mirror.jobs.get(name), mirror.table(MOVES).get(name)
-    return None if job is None or move is None or move.value.since < job.value.created else move.value
+    """Return the job's migration, or None."""
+    job, migration = mirror.jobs.get(name), mirror.table(MOVES).get(name)
+    # Earlier releases leave the record behind when they delete a job. It must not apply to a new job of that name.
+    return None if job is None or migration is None or migration.value.since < job.value.created else migration.value
 
 
 def moving_jobs(mirror: Mirror) -> Iterator[tuple[Job, Move]]:
     """Yield the jobs that have a counterpart."""
     for name in sorted(mirror.table(MOVES)):
-        if (move := move_of(mirror, name)) is not None:
-            yield mirror.jobs[name].value, move
+        if (migration := move_of(mirror, name)) is not None:
+            yield mirror.jobs[name].value, migration
 
 
 def roots_of(mirror: Mirror, job: Job) -> list[Job]:
     """Return the job's ancestors that have no parents."""
-    return [above for above in ancestors_of(mirror, job) if not above.parents]
+    return [ancestor for ancestor in ancestors_of(mirror, job) if not ancestor.parents]
 
 
 class MoveWriteHooks(WriteHooks):
     def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
-        """Raise WrongSide if an edit, or a deletion, would let the job run on both sides or on none."""
-        if (move := move_of(mirror, old.name)) is None:
+        """Reject an edit or a deletion that would let the job run on both sides or on neither."""
+        if (migration := move_of(mirror, old.name)) is None:
             return
-        if old.waits and move.switch is not None:
-            raise _being_switched(old)
+        if old.waits and migration.switch is not None:
+            raise _cutover_in_progress_error(old)
         if new is not None and new.shadow != old.shadow:
             if old.shadow:
                 text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
@@ -51,21 +59,21 @@ class MoveWriteHooks(WriteHooks):
             raise WrongSide("shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first")
 
 
-def _being_switched(job: Job) -> WrongSide:
+def _cutover_in_progress_error(job: Job) -> WrongSide:
     command = "take" if job.shadow else "give-back"
     return WrongSide("", f"job {job.name!r} is being switched: dkron {command} {job.name} waits until that is done")
 
 
 class Moves(Writer):
     async def link(self, name: str, counterpart: Counterpart | None, *, by: str) -> None:
-        """Set the job's counterpart, or forget it. With another one, the comparison begins anew. Raises JobError."""
+        """Set the job's counterpart, or remove it. A different counterpart restarts the comparison. Raises JobError."""
 
         def make(_: Move | None) -> Move | None:
             job, old = self._job(name), move_of(self._mirror, name)
             if old is not None and old.counterpart == counterpart:
                 return old
             if old is not None and old.switch is not None:
-                raise _being_switched(job)
+                raise _cutover_in_progress_error(job)
             if counterpart is None:
                 return None
             return Move(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut)
@@ -73,113 +81,123 @@ class Moves(Writer):
         def audit(_old: Move | None, _new: Move | None) -> Put:
             return self._audit(by, Action.CHANGED, ObjectKind.JOB, name, detail="counterpart")
 
-        _, move = await self._update(MOVES, name, make, audit)
-        if move is None:
+        _, migration = await self._update(MOVES, name, make, audit)
+        if migration is None:
             await self._store.commit([], [Delete(self._keys.of(COMPARISONS)(name))])
 
-    # ---- What people ask for. These raise JobError.
+    # ---- Requests from users. These methods raise JobError.
 
     async def ask(self, name: str, *, shadow: bool, by: str, by_hand: bool) -> None:
-        """Request that the job changes sides, unless it is there already. `by_hand` lets its fires wait at once, and
-        also takes a switch out of the leader's hands."""
+        """Request a cutover, unless the job is already on the requested side. With `by_hand`, the fires wait at once,
+        and the user completes the cutover instead of the leader."""
 
-        def change(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
+        def change(job: Job, migration: Move) -> _Update:
             if job.shadow == shadow:
-                if move.switch is not None:
-                    raise _being_switched(job)
-                if not shadow and not move.cut:
+                if migration.switch is not None:
+                    raise _cutover_in_progress_error(job)
+                if not shadow and not migration.cut:
                     raise WrongSide("", f"job {name!r} runs on both sides: to keep only this one, stop it there")
-                return (), move
+                return (), migration
             if job.source:
                 raise Owned.job(job)
-            switch = move.switch or Switch(self._now(), by)
+            cutover = migration.switch or Switch(self._now(), by)
             if not by_hand:
-                return (), replace(move, switch=switch, failure="")
-            begun = () if job.waits else (waiting_revision(job, self._now()),)
-            return begun, replace(move, switch=replace(switch, by_hand=True, waiting=""), failure="")
+                return (), replace(migration, switch=cutover, failure="")
+            edits = () if job.waits else (waiting_revision(job, self._now()),)
+            return edits, replace(migration, switch=replace(cutover, by_hand=True, waiting=""), failure="")
 
         await self._change(name, change, by)
 
-    async def end_by_hand(self, name: str, cut: int | None, *, by: str) -> None:
-        """End a switch where a person has cut it (ns), or without a cut call it off."""
+    async def end_by_hand(self, name: str, cutover_time: TimeNs | None, *, by: str) -> None:
+        """End a manual cutover at the time that the user reports, or cancel it if the time is None."""
 
-        def change(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
-            switch = move.switch
-            if switch is None:
+        def change(job: Job, migration: Move) -> _Update:
+            cutover = migration.switch
+            if cutover is None:
                 raise WrongSide("", f"job {name!r} is not being switched")
-            if not switch.by_hand and (job.waits or cut is not None):
+            if not cutover.by_hand and (job.waits or cutover_time is not None):
                 raise WrongSide("", f"the leader is switching job {name!r}: take that over with --by-hand first")
             if not job.waits:
-                return (), replace(move, switch=None)
-            if cut is not None and cut < job.since:
+                return (), replace(migration, switch=None)
+            if cutover_time is not None and cutover_time < job.since:
                 raise WrongSide("at", "is before the fires began to wait: leave it out, and backfill what did not run")
-            return self._ended(job, move, {} if cut is None else {"": cut})
+            return self._end_cutover(job, migration, {} if cutover_time is None else {"": cutover_time})
 
         await self._change(name, change, by)
 
-    # ---- What the leader does. `seen` is the job as it has seen it: if that has changed, nothing is written.
+    # ---- The leader's steps. They write nothing if the stored job no longer equals `expected`.
 
-    async def begin(self, seen: Job, nodes: Sequence[str]) -> None:
-        """Let the job's fires wait until these nodes have switched their old schedulers."""
+    async def begin(self, expected: Job, nodes: Sequence[str]) -> None:
+        """Let the job's fires wait until these nodes have stopped or resumed the old job."""
         await self._advance(
-            seen,
-            lambda job, move, switch: (
+            expected,
+            lambda job, migration, cutover: (
                 (waiting_revision(job, self._now()),),
-                replace(move, switch=replace(switch, nodes=tuple(nodes), waiting="")),
+                replace(migration, switch=replace(cutover, nodes=tuple(nodes), waiting="")),
             ),
         )
 
-    async def note(self, seen: Job, waiting: str) -> None:
-        """Record why the switch is not done yet."""
-        await self._advance(seen, lambda _, move, switch: ((), replace(move, switch=replace(switch, waiting=waiting))))
-
-    async def finish(self, seen: Job, cuts: Mapping[str, int]) -> None:
-        """Move the job to the other side. `cuts` says where each node's old scheduler has cut (ns)."""
-        await self._advance(seen, lambda job, move, _: self._ended(job, move, cuts))
-
-    async def call_off(self, seen: Job, failure: str) -> None:
-        """Leave the job on its side, with the fires that have waited."""
-
-        def change(job: Job, move: Move, _: Switch) -> tuple[Sequence[Job], Move]:
-            return revisions(job, {}, self._now()) if job.waits else (), replace(move, switch=None, failure=failure)
-
-        await self._advance(seen, change)
-
-    async def follow(self, seen: Job, *, by: str) -> None:
-        """Move a dependent job to the other side, where its parents are."""
-        await self._change(
-            seen.name, lambda job, move: self._ended(job, move, {"": self._now()}) if job == seen else ((), move), by
+    async def note(self, expected: Job, waiting: str) -> None:
+        await self._advance(
+            expected, lambda _, migration, cutover: ((), replace(migration, switch=replace(cutover, waiting=waiting)))
         )
 
-    async def _advance(self, seen: Job, change: Callable[[Job, Move, Switch], tuple[Sequence[Job], Move]]) -> None:
-        def unless_changed(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
-            switch = move.switch
-            return ((), move) if job != seen or switch is None or switch.by_hand else change(job, move, switch)
+    async def finish(self, expected: Job, cutover_times: Mapping[str, TimeNs]) -> None:
+        """Move the job to the other side, given the cutover time of each node."""
+        await self._advance(expected, lambda job, migration, _: self._end_cutover(job, migration, cutover_times))
 
-        await self._change(seen.name, unless_changed)
+    async def call_off(self, expected: Job, failure: str) -> None:
+        """Leave the job on its side, which also gets the fires that have waited."""
 
-    def _ended(self, job: Job, move: Move, cuts: Mapping[str, int]) -> tuple[Sequence[Job], Move]:
-        return revisions(job, cuts, self._now()), replace(move, switch=None, cut=max(cuts.values(), default=move.cut))
+        def change(job: Job, migration: Move, _: Switch) -> _Update:
+            edits = revisions(job, {}, self._now()) if job.waits else ()
+            return edits, replace(migration, switch=None, failure=failure)
 
-    async def _change(self, name: str, change: Callable[[Job, Move], tuple[Sequence[Job], Move]], by: str = "") -> None:
-        """Write the revisions and the move that `change` returns, in one commit. The default of `by` is who has asked
-        for the switch."""
+        await self._advance(expected, change)
+
+    async def follow(self, expected: Job, *, by: str) -> None:
+        """Move a dependent job to the other side, where its parents are."""
+
+        def change(job: Job, migration: Move) -> _Update:
+            if job != expected:
+                return (), migration
+            return self._end_cutover(job, migration, {"": self._now()})
+
+        await self._change(expected.name, change, by)
+
+    async def _advance(self, expected: Job, change: Callable[[Job, Move, Switch], _Update]) -> None:
+        def unless_changed(job: Job, migration: Move) -> _Update:
+            cutover = migration.switch
+            if job != expected or cutover is None or cutover.by_hand:
+                return (), migration
+            return change(job, migration, cutover)
+
+        await self._change(expected.name, unless_changed)
+
+    def _end_cutover(self, job: Job, migration: Move, cutover_times: Mapping[str, TimeNs]) -> _Update:
+        latest = max(cutover_times.values(), default=migration.cut)
+        return revisions(job, cutover_times, self._now()), replace(migration, switch=None, cut=latest)
+
+    async def _change(self, name: str, change: Callable[[Job, Move], _Update], by: str = "") -> None:
+        """Commit the update that `change` returns. `by` defaults to the user who requested the cutover."""
         keys, mirror = self._keys, self._mirror
         while True:
-            job, move = self._job(name), move_of(mirror, name)
-            if move is None:
+            job, migration = self._job(name), move_of(mirror, name)
+            if migration is None:
                 raise WrongSide("", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow")
-            edits, new = change(job, move)
-            if not edits and new == move:
+            edits, new = change(job, migration)
+            if not edits and new == migration:
+                # The in-memory mirror may lag, so only the store can confirm that there is nothing to change.
                 if await self._confirm(keys.of(MOVES)(name), mirror.table(MOVES)[name]):
                     return
                 continue
-            who = by or ("" if move.switch is None else move.switch.by)
+            author = by or ("" if migration.switch is None else migration.switch.by)
             operations: list[Operation] = [Put(keys.of(MOVES)(name), encode(new))]
             if edits:
-                operations += self._put_revisions(edits, who)
-            if act := _act(job, move, edits[-1] if edits else job, new):
-                operations.append(self._audit(who, act[0], ObjectKind.JOB, name, detail=act[1]))
+                operations += self._put_revisions(edits, author)
+            if event := _describe_for_audit(job, migration, edits[-1] if edits else job, new):
+                action, detail = event
+                operations.append(self._audit(author, action, ObjectKind.JOB, name, detail=detail))
             guards = [guard(keys.job(name), mirror.jobs[name]), guard(keys.of(MOVES)(name), mirror.table(MOVES)[name])]
             if await self._commit(guards, operations) is not None:
                 return
@@ -190,14 +208,14 @@ class Moves(Writer):
         return self._mirror.jobs[name].value
 
 
-def _act(job: Job, move: Move, new_job: Job, new: Move) -> tuple[Action, str] | None:
+def _describe_for_audit(job: Job, migration: Move, new_job: Job, new: Move) -> tuple[Action, str] | None:
     """Return what the audit log says about a change."""
-    scheduler = move.counterpart.scheduler
+    scheduler = migration.counterpart.scheduler
     if new_job.shadow != job.shadow:
         return Action.SWITCHED, f"{'given back to' if new_job.shadow else 'taken from'} {scheduler}"
     if new.switch is None:
         return Action.SWITCHED, f"called off: {new.failure}" if new.failure else "called off"
-    if move.switch is None or new.switch.by_hand != move.switch.by_hand:
+    if migration.switch is None or new.switch.by_hand != migration.switch.by_hand:
         way = f"take it from {scheduler}" if job.shadow else f"give it back to {scheduler}"
         return Action.SWITCHED, f"asked to {way}{' by hand' if new.switch.by_hand else ''}"
     return None

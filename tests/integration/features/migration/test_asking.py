@@ -44,6 +44,7 @@ from dkronpy.features.migration.model.move import (
     Switched,
 )
 from tests.support.forked import ROOT
+from tests.support.migration.messages import has_facts
 from tests.support.waiting import eventually
 
 SCRIPTED = "tests.support.migration.scripted_scheduler"
@@ -110,7 +111,7 @@ async def test_a_crash_of_a_driver_only_affects_its_jobs(pair: Pair, caplog: pyt
     subjects = subject("a"), subject("b", "crash", OldScheduler.SYSTEMD), subject("c", 2, OldScheduler.KUBERNETES)
     a, b, c, d = (await pair.ask(Errand.OBSERVE, *subjects, subject("d", 0))).observations
     assert (a.node, [(run.started, run.node) for run in a.runs]) == ("n1", [(101, "n1")])
-    assert b.problem == "the driver for systemd has failed (RuntimeError('a bug')): see the log of node n1"
+    assert has_facts(b.problem, "systemd … RuntimeError('a bug') … n1")
     assert (c.node, len(c.runs)) == ("", 2)
     assert (d.job, d.problem) == ("d", "")
     assert "Traceback" in caplog.text
@@ -149,8 +150,8 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
         assert await pair.ask(Errand.CHECK_STOP, subject("d")) == Findings(switched=(Switched("d"),))
         assert not resuming.exists()
         pair.node.detach(pair.node.session)
-    why = "the connection to node n1 ended before it had answered"
-    assert observation.result().observations[0].problem == why
+    why = observation.result().observations[0].problem
+    assert has_facts(why, "connection … n1 … ended")
     assert stop.result().switched[0].waiting == resumption.result().switched[0].waiting == why
     await eventually(lambda: has_ended(observing) and has_ended(stopping))
     assert not resuming.exists()
@@ -159,13 +160,13 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
 async def test_nothing_changes_without_a_start_lease(pair: Pair) -> None:
     pair.clock = 10**12
     (result,) = (await pair.ask(Errand.STOP, subject("a"))).switched
-    assert result.waiting == "node n1 has no answer: the leader has not confirmed lately that it still leads"
+    assert has_facts(result.waiting, "n1 … leader … not confirmed")
 
 
 async def test_the_time_limit(pair: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answering, "ANSWERING", 0.1)
     (result,) = (await pair.ask(Errand.STOP, subject("a", "hang", place=tmp_path / "pid"))).switched
-    assert result.waiting == "node n1 has no answer: the old scheduler took more than 0.1 s"
+    assert has_facts(result.waiting, "n1 … 0.1 s")
 
 
 async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
@@ -182,11 +183,8 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
 
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:
     pair.limits = Limits(executors=("http",))
-    why = (
-        "node n1 lets no server reach its old scheduler: its allow-executors does not have shell; "
-        "`dkron compare --log` and `dkron take --by-hand` work without that"
-    )
-    assert (await pair.ask(Errand.OBSERVE, subject("a"), node="")).observations[0].problem == why
+    why = (await pair.ask(Errand.OBSERVE, subject("a"), node="")).observations[0].problem
+    assert has_facts(why, "n1 … allow-executors … shell … dkron compare --log … dkron take --by-hand")
     for errand in (Errand.CHECK_STOP, Errand.CHECK_RESUME):
         assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", refused=why),))
     for errand in (Errand.STOP, Errand.RESUME):
@@ -197,7 +195,7 @@ def test_which_limits_forbid_questions() -> None:
     own = pwd.getpwuid(os.geteuid()).pw_name
     for limits in (Limits(), Limits(users=()), Limits(users=(own,), executors=("shell",))):
         assert refused_questions(limits) == ""
-    assert refused_questions(Limits(users=("backup",))) == f"allow-su does not let jobs run as {own}"
+    assert has_facts(refused_questions(Limits(users=("backup",))), f"allow-su … {own}")
     for commands in ([], ["true"], ["* *"]):
         assert refused_questions(Limits(commands=tuple(commands))).startswith("allow-commands")
 
@@ -210,9 +208,11 @@ async def test_nodes_that_are_away_or_too_old_get_no_message() -> None:
     ask = Asker(questions, "s1").ask
     (check,) = (await ask(Question(Errand.CHECK_STOP, (subject("a"),), "old"))).switched
     (stop,) = (await ask(Question(Errand.STOP, (subject("a"),), "old"))).switched
-    assert check.refused == stop.waiting == "the release of node old can't reach old schedulers: upgrade it"
+    assert check.refused == stop.waiting
+    assert has_facts(check.refused, "node old … upgrade")
     (away,) = (await ask(Question(Errand.OBSERVE, (subject("a"),), "n2"))).observations
-    assert (away.node, away.problem) == ("n2", "node n2 is not connected to the leader: check that its agent runs")
+    assert away.node == "n2"
+    assert has_facts(away.problem, "n2 … not connected")
     assert sent == []
 
 

@@ -19,6 +19,7 @@ from dkronpy.features.migration.sources.cron.driver import CronDriver
 from dkronpy.features.migration.sources.cron.files import own_name
 from dkronpy.features.migration.sources.cron.writing import CrontabFile
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
+from tests.support.migration.messages import has_facts
 from tests.support.waiting import until
 
 EACH = "* * * * * root backup\n"
@@ -90,7 +91,7 @@ def test_each_of_equal_lines_belongs_to_one_job(machine: CronMachine) -> None:
     machine.app.write_text("# moved\n" + EACH * 2)
     assert all(each.cut for each in machine.driver.switch([first, second], active=False))
     third = replace(first, job=replace(first.job, name="third"))
-    assert "line 2 belongs to another job, backup" in stop(machine, [third]).refused
+    assert has_facts(stop(machine, [third]).refused, "line 2 … another job … backup")
     resume(machine, [first], "12:00:10")
     assert machine.app.read_text() == f"# moved\n{EACH}{MARK.replace('backup', 'backup-2')}{EACH}"
 
@@ -169,7 +170,7 @@ def test_a_closed_spool_is_read_with_crontab(machine: CronMachine, monkeypatch: 
 
     line, user = "* * * * * backup\n", own_name()
     file, subjects = machine.write(f"/var/spool/cron/{user}", line), subjects_of(line, 0, "", user)
-    monkeypatch.setattr(writing, "_text", denied)
+    monkeypatch.setattr(writing, "_read_text", denied)
     program(machine, "crontab", "echo 'You are not allowed' >&2; exit 1")
     assert "You are not allowed" in machine.driver.check(subjects, active=False)[0].refused
     assert "You are not allowed" in stop(machine, subjects).waiting, "an earlier attempt may have changed it"
@@ -236,7 +237,7 @@ def test_a_process_that_was_suspended_does_not_write(machine: CronMachine, looks
 def test_a_writer_that_was_suspended_ends_before_it_writes(
     machine: CronMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(writing, "_WRITE_LIMIT", 1)
+    monkeypatch.setattr(writing, "_WRITE_TIMEOUT_SECONDS", 1)
     subjects = machine.imported(EACH)
     pending = "grep -q '^ShdPnd:.*2000$' /proc/$$/status"  # SIGALRM
     wake = f"while [ -e /proc/$$ ] && ! {pending}; do sleep 0.1; done; kill -CONT $$"

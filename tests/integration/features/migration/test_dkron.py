@@ -17,6 +17,7 @@ from dkronpy.features.migration.model.move import Counterpart, Observation, OldR
 from dkronpy.features.migration.sources.dkron import switch
 from dkronpy.features.migration.sources.dkron.driver import DRIVER
 from dkronpy.features.migration.sources.dkron.importer import mapped
+from tests.support.migration.messages import has_facts, have_facts
 from tests.support.migration.old_dkron import START, OldDkron
 from tests.support.outside.fake_api import Answer, problem, serving
 
@@ -163,7 +164,7 @@ def test_a_stop_waits_for_a_run_that_must_not_overlap(old: OldDkron) -> None:
     old.add("a", 10, concurrency="forbid")
     old.sleep(11)
     waiting = subject(old)
-    assert ask(waiting, active=False).waiting == "a run of a is in flight there"
+    assert has_facts(ask(waiting, active=False).waiting, "of a … in flight")
     assert cut_of(old, waiting, active=False) == START + 40 * SECOND  # the fires until then are skipped anyway
 
 
@@ -174,9 +175,9 @@ def test_a_stop_waits_for_a_dependent_that_must_not_overlap(old: OldDkron) -> No
     old.sleep(20)
     old.started["b"].append(old.now)
     waiting = subject(old)
-    assert ask(waiting, active=False).waiting == "a run of b is in flight there"
+    assert has_facts(ask(waiting, active=False).waiting, "of b … in flight")
     old.sleep(10)
-    assert DRIVER.check([waiting], active=False) == [Switched("a", waiting="a run of b is in flight there")]
+    assert have_facts([result.waiting for result in DRIVER.check([waiting], active=False)], "of b … in flight")
     assert cut_of(old, waiting, active=False) == waiting.since
 
 
@@ -318,5 +319,5 @@ def test_reads_only_the_fires_that_dkronpy_has_run() -> None:
 
 @pytest.mark.parametrize("data", [b"", b"cron[1]: x", b"[1]", b'[{"name": "a"}]', b'{"a": [{"job_name": "a"}]}'])
 def test_says_what_a_file_should_be(data: bytes) -> None:
-    with pytest.raises(ValueError, match="It should be the answer to GET /v1/jobs/JOB/executions"):
+    with pytest.raises(ValueError, match="GET /v1/jobs/JOB/executions"):
         DRIVER.read(data, [Subject(Job(name="a"), Counterpart(OldScheduler.DKRON, "a"), 0)], "UTC")

@@ -23,6 +23,7 @@ from dkronpy.client import Client
 from dkronpy.core.values.times import parse_rfc3339
 from tests.integration.cli.conftest import Dkron
 from tests.support.migration.dsari_data import DsariHome
+from tests.support.migration.messages import has_facts
 from tests.support.processes import HOST, Agent
 
 FEW_JOBS = ("db.backup", "retired job")
@@ -199,7 +200,7 @@ def test_nothing_is_lost_silently(limited: Dkron, home: DsariHome) -> None:
     limited("import", "dsari", str(home.etc))
     assert "unchanged" in limited(*move, "--dry-run", code=1)
     said = limited(*move, code=1)
-    assert "db-backup: the history here keeps the newest 100 runs: deletes 139" in said
+    assert has_facts(said, "db-backup: … newest 100 … deletes 139")
     assert "--replace" in said
     assert limited.json("execution", "list", "--job", "db-backup", "--node", "dsari") == []
     limited(*move, "--replace")

@@ -149,7 +149,8 @@ def test_rejects_credentials_that_the_store_does_not_support(kind: str, who: tup
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_an_unreachable_server(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.features.migration.sources.dkron.stores._CONNECT", 1.0)  # kazoo retries until then
+    # kazoo retries until this timeout.
+    monkeypatch.setattr("dkronpy.features.migration.sources.dkron.stores._CONNECT_TIMEOUT_SECONDS", 1.0)
     with pytest.raises((DumpError, ClientError), match=r"127\.0\.0\.1"):
         read_store(kind, access(kind, f"127.0.0.1:{free_port()}"))
 

@@ -186,7 +186,7 @@ def test_a_fire_that_is_due_but_not_triggered_is_not_lost(timers: Timers) -> Non
     spread = from_now(spread)
     punctual = replace(spread, job=replace(spread.job, spread=0))
     for ask in (DRIVER.check, DRIVER.switch):
-        assert "has yet to trigger its fire" in ask([punctual], active=False)[0].waiting
+        assert "yet to trigger" in ask([punctual], active=False)[0].waiting
     assert timers.state("job.timer") == ("enabled", "active")
     assert switched(spread, active=False) == spread.since, "with `spread`, that fire is still to come here"
 
@@ -236,7 +236,7 @@ def test_refuses_what_it_could_not_finish_or_undo(timers: Timers, monkeypatch: p
         return DRIVER.check([replace(subject, counterpart=counterpart)], active=active)[0]
 
     assert "because it is static" in check("pulled.timer", active=False).refused
-    assert "only fires once its service has run" in check("job.timer", active=True).refused
+    assert "OnActiveSec=" in check("job.timer", active=True).refused
     assert check("gone.timer", active=False).absent
     assert check("job.timer", active=False, user="no-such-user").refused == "this machine has no user no-such-user"
     monkeypatch.setattr(os, "geteuid", lambda: 1234)

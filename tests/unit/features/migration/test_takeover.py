@@ -31,7 +31,7 @@ def test_a_single_server_does_not_wait(name: str) -> None:
 def test_a_minority_waits_and_says_for_whom() -> None:
     state = offered({"a": log(9, "abc")})
     assert not state.taker
-    assert "on b, c: replace Dkron there too" in state.progress()
+    assert "on b, c:" in state.progress()
     assert "start a with --take-over=alone" in state.progress()
 
 

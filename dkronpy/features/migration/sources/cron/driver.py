@@ -1,4 +1,4 @@
-"""The driver for cron: Debian's, cronie and BusyBox's crond."""
+"""Observes, stops and resumes the crontab lines of migrated jobs, for Debian's cron, cronie and BusyBox's crond."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import zone
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MINUTE, SECOND
+from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
 from dkronpy.features.migration.sources.contract import Driver
 from dkronpy.features.migration.sources.cron.crontabs import MachineCrontabs, PlacedLine, cron_of, line_of
@@ -32,144 +32,147 @@ from dkronpy.features.migration.sources.cron.switch import CronSwitch
 from dkronpy.features.migration.sources.cron.writing import CrontabUnreadable
 from dkronpy.runner.system.process import processes
 
-_LAG: Final = 2 * SECOND
+_LOG_LAG_NS: Final = 2 * SECOND
 """How long a line may take to reach the log."""
-_SILENCE: Final = 2 * MINUTE
-"""How long after a fire a log may still have nothing new from cron."""
+_MAX_LOG_SILENCE_NS: Final = 2 * MINUTE
+"""If cron has logged nothing this long after a job was due, the log counts as broken."""
 
 
 class CronDriver(Driver):
     """Reads cron's log, and comments lines out. The machine's files are under `root`."""
 
-    def __init__(self, root: Path = Path("/"), clock: Callable[[], int] = time.time_ns) -> None:
+    def __init__(self, root: Path = Path("/"), clock: Callable[[], TimeNs] = time.time_ns) -> None:
         self._root = root
         self._clock = clock
 
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        return _Machine(self._root, self._clock(), subjects).observe(subjects)
+        return _LocalCron(self._root, self._clock(), subjects).observe(subjects)
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         timezone = timezone or local_zone()
-        lines = [_as_imported(subject, subject.job.timezone or timezone) for subject in subjects]
+        lines = [_imported_line(subject, subject.job.timezone or timezone) for subject in subjects]
         observations: list[Observation] = []
         for host, log in copied_logs(data, zone(timezone), self._clock()).items():
             runs = LoggedRuns(log.events, lines)
             for subject, line in zip(subjects, lines, strict=True):
                 named = (node for node in subject.counterpart.nodes if short_name(node) == short_name(host))
                 node = next(named, host)
-                own = [replace(logged.run, node=node) for logged in runs.of(line)]
-                observations.append(replace(_observation(subject, log, own), node=node))
+                job_runs = [replace(logged.run, node=node) for logged in runs.of(line)]
+                observations.append(replace(_build_observation(subject, log, job_runs), node=node))
         return observations
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self._switch(subjects, active=active).check(subjects)
+        return self._new_cutover(subjects, active=active).check(subjects)
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self._switch(subjects, active=active).switch(subjects)
+        return self._new_cutover(subjects, active=active).switch(subjects)
 
-    def _switch(self, subjects: Sequence[Subject], *, active: bool) -> CronSwitch:
-        machine = _Machine(self._root, self._clock(), subjects)
+    def _new_cutover(self, subjects: Sequence[Subject], *, active: bool) -> CronSwitch:
+        machine = _LocalCron(self._root, self._clock(), subjects)
         return CronSwitch(machine.crontabs, self._clock, machine.in_flight, active=active)
 
 
-def _as_imported(subject: Subject, timezone: str) -> CronLine:
+def _imported_line(subject: Subject, timezone: str) -> CronLine:
     counterpart = subject.counterpart
     return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, cron_of(subject))
 
 
-def _observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
+def _build_observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
     since = max(subject.since, log.since)
     until = max(since, log.until)
     return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
 
 
-class _Machine:
-    """This machine's cron at the time `now` (ns)."""
+class _LocalCron:
+    """This machine's cron at the time `now`."""
 
-    def __init__(self, root: Path, now: int, subjects: Sequence[Subject]) -> None:
+    def __init__(self, root: Path, now: TimeNs, subjects: Sequence[Subject]) -> None:
         self._root = root
         self._now = now
         self.crontabs = MachineCrontabs(root, subjects)
 
-    # ---- What it has run.
+    # ---- Past runs.
 
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
         results: dict[str, Observation] = {}
-        own: dict[str, CronLine] = {}
+        # `job_lines` is by job. `lines` also gets all other lines, because they may have the same command in the log.
+        job_lines: dict[str, CronLine] = {}
         lines: dict[str, CronLine] = {}
         for subject in subjects:
             name = subject.job.name
             try:
-                placed = self._line(subject, subjects)
+                located = self._find_line(subject, subjects)
             except CrontabUnreadable:  # the log is enough
-                own[name] = lines[name] = _as_imported(subject, self.crontabs.timezone)
+                job_lines[name] = lines[name] = _imported_line(subject, self.crontabs.timezone)
                 continue
-            if placed is None:
+            if located is None:
                 results[name] = Observation(name, subject.since, max(subject.since, self._now), absent=True)
-            elif placed.entry.line.startswith("-") and not placed.entry.taken:
-                results[name] = Observation(name, problem=f"cron doesn't log {placed.place}: remove its first -")
+            elif located.entry.line.startswith("-") and not located.entry.taken:
+                results[name] = Observation(name, problem=f"cron doesn't log {located.place}: remove its first -")
             else:
-                own[name] = self.crontabs.given_back(name, placed)
-                shared = lines.get(placed.place, own[name]) != own[name]  # equal lines that have moved
-                lines[name if shared else placed.place] = own[name]
-        lines = {placed.place: placed.line for placed in self.crontabs.known()} | lines
-        if wanted := [subject for subject in subjects if subject.job.name in own]:
+                job_lines[name] = self.crontabs.given_back(name, located)
+                # Two jobs can resolve to one line if identical lines have moved.
+                shared = lines.get(located.place, job_lines[name]) != job_lines[name]
+                lines[name if shared else located.place] = job_lines[name]
+        lines = {located.place: located.line for located in self.crontabs.known()} | lines
+        if observable := [subject for subject in subjects if subject.job.name in job_lines]:
             try:
-                log = self._log(min(subject.since for subject in wanted))
+                log = self._read_log(min(subject.since for subject in observable))
             except CronLogError as error:
-                results |= {name: Observation(name, problem=str(error)) for name in own}
+                results |= {name: Observation(name, problem=str(error)) for name in job_lines}
             else:
                 runs = LoggedRuns(log.events, [*lines.values()])
-                results |= {each.job.name: self._observed(each, own[each.job.name], log, runs) for each in wanted}
+                for subject in observable:
+                    results[subject.job.name] = self._observe_job(subject, job_lines[subject.job.name], log, runs)
         return [results[subject.job.name] for subject in subjects]
 
-    def _log(self, since: int) -> CronLog:
+    def _read_log(self, since: TimeNs) -> CronLog:
         log = machine_log(self._root, zone(self.crontabs.timezone), since, self._now)
-        return log._replace(until=self._now - _LAG)
+        return log._replace(until=self._now - _LOG_LAG_NS)
 
-    def _line(self, subject: Subject, everyone: Sequence[Subject]) -> PlacedLine | None:
-        """Return the job's line, also if its time has changed. Raises CrontabUnreadable."""
+    def _find_line(self, subject: Subject, all_subjects: Sequence[Subject]) -> PlacedLine | None:
+        """Return the job's line, also if its time has changed. Raises CrontabUnreadableError."""
         lines = self.crontabs.home(subject)
         same = (line for line in lines if line.runs(subject.counterpart) and not line.entry.taken)
-        rescheduled = (line for line in same if not any(line.is_(other.counterpart) for other in everyone))
+        rescheduled = (line for line in same if not any(line.is_(other.counterpart) for other in all_subjects))
         return line_of(subject, lines) or next(rescheduled, None)
 
-    def _observed(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
+    def _observe_job(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
         # After cron's newest line, only the next one shows that the log still works.
         unlogged = line.next_fire(max(log.newest, log.since, subject.since))
-        if unlogged is not None and unlogged <= self._now - _SILENCE:
-            silence = f"{log.name} has no run of cron after {rfc3339(log.newest // SECOND * SECOND)}"
-            return Observation(subject.job.name, problem=f"{silence}: {NOT_LOGGED}")
+        if unlogged is not None and unlogged <= self._now - _MAX_LOG_SILENCE_NS:
+            problem = f"{log.name} has no run of cron after {rfc3339(log.newest // SECOND * SECOND)}"
+            return Observation(subject.job.name, problem=f"{problem}: {NOT_LOGGED}")
         if unlogged is not None:
             log = log._replace(until=min(log.until, unlogged - 1))
-        own = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.of(line)]
-        return replace(_observation(subject, log, own), timezone=line.timezone)
+        job_runs = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.of(line)]
+        return replace(_build_observation(subject, log, job_runs), timezone=line.timezone)
 
-    # ---- What it is running.
+    # ---- Runs in flight.
 
-    def in_flight(self, subject: Subject, placed: PlacedLine) -> str:
-        """Say why a job whose runs must not overlap may have one in flight."""
-        if subject.job.may_overlap or not self._commands:
+    def in_flight(self, subject: Subject, located: PlacedLine) -> str:
+        """Return why a job whose runs must not overlap may still be running under cron, or ""."""
+        if subject.job.may_overlap or not self._running_commands:
             return ""
-        if isinstance(self._recent, CronLogError) or placed.entry.line.startswith("-"):
-            return f"cron is running process {min(self._commands)}, and no log says whether it is this job's"
-        runs = LoggedRuns(self._recent.events, [line.line for line in self.crontabs.known()])
-        running = [pid for run, pid in runs.of(placed.line) if self._is_running(run, pid)]
+        if isinstance(self._recent_log, CronLogError) or located.entry.line.startswith("-"):
+            return f"cron is running process {min(self._running_commands)}, and no log says whether it is this job's"
+        runs = LoggedRuns(self._recent_log.events, [line.line for line in self.crontabs.known()])
+        running = [pid for run, pid in runs.of(located.line) if self._is_running(run, pid)]
         return f"cron is still running it as process {running[0]}, and its runs must not overlap" if running else ""
 
     def _is_running(self, run: OldRun, pid: int) -> bool:
-        return run.finished is None and pid in self._commands
+        return run.finished is None and pid in self._running_commands
 
     @cached_property
-    def _recent(self) -> CronLog | CronLogError:
+    def _recent_log(self) -> CronLog | CronLogError:
         try:
-            return self._log(min(self._commands.values()) - MINUTE)
+            return self._read_log(min(self._running_commands.values()) - MINUTE)
         except CronLogError as error:
             return error
 
     @cached_property
-    def _commands(self) -> dict[int, int]:
-        """When (ns) each command that cron is running has started, by its pid."""
+    def _running_commands(self) -> dict[int, TimeNs]:
+        """The start time of each command that cron is running, by pid."""
         alive = [process for process in processes() if process.alive]
         crons = {process.pid for process in alive if _is_cron(process.pid)}
         boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
@@ -181,7 +184,7 @@ class _Machine:
 
 
 def _is_cron(pid: int) -> bool:
-    with suppress(OSError):  # it has ended
+    with suppress(OSError):  # the process has ended
         name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip().lower()
         if name.startswith("busybox"):
             return Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[1:2] == [b"crond"]

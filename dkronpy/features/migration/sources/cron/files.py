@@ -1,4 +1,4 @@
-"""Finds crontabs and their users."""
+"""Finds the crontabs to import, and works out which user runs their commands and which kind of cron reads them."""
 
 from __future__ import annotations
 
@@ -26,26 +26,25 @@ from dkronpy.util.files.text import STANDARD_INPUT
 
 # ---- Decides by a crontab's content whether its lines have a column with users.
 
-_ENOUGH: Final = 1000
-"""How many lines to look at."""
-_USER: Final = re.compile(r"[a-z_][a-z0-9_.-]*\$?(?:[:/].*)?")
-_COMMAND: Final = re.compile(r"""[/~$.(\[{"'!]|-n\s|\w+=""")
-"""How a command begins that is not just the name of a program."""
-_SCRIPT: Final = re.compile(r"(?:if|for|while|case|test|cd|\[+)\s")
-"""How a command begins that is no program's argument."""
-_ARGUMENT: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
-"""How no command begins."""
+_MAX_SAMPLED_LINES: Final = 1000
+_USER_PATTERN: Final = re.compile(r"[a-z_][a-z0-9_.-]*\$?(?:[:/].*)?")
+_COMMAND_START_PATTERN: Final = re.compile(r"""[/~$.(\[{"'!]|-n\s|\w+=""")
+"""Matches the start of a command that is more than a program's name, such as a path or an assignment."""
+_SHELL_KEYWORD_PATTERN: Final = re.compile(r"(?:if|for|while|case|test|cd|\[+)\s")
+"""Matches shell keywords that begin a command, and are unlikely to be a program's argument."""
+_ARGUMENT_START_PATTERN: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
+"""Matches operators and options, with which no command can begin."""
 
-_LAUNCHER: Final = re.compile(
+_LAUNCHER_PATTERN: Final = re.compile(
     rf"{INTERPRETER.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
 )
 """Programs that run another one."""
-_SERVICE: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(?:[:/].*)?")
+_SERVICE_USER_PATTERN: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(?:[:/].*)?")
 """Users that often run jobs."""
 
 
 class Surroundings(NamedTuple):
-    """What is known about a crontab's machine. `is_program` takes a word and the PATH."""
+    """Functions that check what exists on a crontab's machine. `is_program` takes a word and the PATH."""
 
     is_program: Callable[[str, str], bool]
     is_account: Callable[[str], bool]
@@ -67,20 +66,20 @@ def _is_account(word: str) -> bool:
 
 
 def _is_usual_program(word: str, _path: str) -> bool:
-    return bool(BUILTIN.fullmatch(word) or _LAUNCHER.fullmatch(word))
+    return bool(BUILTIN.fullmatch(word) or _LAUNCHER_PATTERN.fullmatch(word))
 
 
 def _is_usual_account(word: str) -> bool:
-    return bool(_SERVICE.fullmatch(word))
+    return bool(_SERVICE_USER_PATTERN.fullmatch(word))
 
 
 def _is_usual_file(name: str) -> bool:
     return name in ("/", ".", "..")
 
 
-_HERE: Final = Surroundings(_is_program, _is_account, os.path.exists)
+_LOCAL_PROBES: Final = Surroundings(_is_program, _is_account, os.path.exists)
 ELSEWHERE: Final = Surroundings(_is_usual_program, _is_usual_account, _is_usual_file)
-"""Any machine. It never looks at this one."""
+"""Probes for a crontab from another machine. They only know common names, and never inspect this machine."""
 
 
 class _IsUser(Enum):
@@ -97,21 +96,22 @@ def is_script(text: str) -> bool:
     return text.startswith("#!") and not any(map(_has_time, entries(text)))
 
 
-def has_users(text: str, machine: Surroundings = _HERE) -> bool:
-    """Whether the lines name users before their commands. A single line doesn't count against several others. Raises
-    ValueError if it is unclear."""
-    signs: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
-    for entry in filter(_has_time, islice(entries(text), _ENOUGH)):
+def has_users(text: str, machine: Surroundings = _LOCAL_PROBES) -> bool:
+    """Whether the lines name users before their commands. Raises ValueError if that is unclear."""
+    votes: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
+    for entry in filter(_has_time, islice(entries(text), _MAX_SAMPLED_LINES)):
         if words := words_of(entry.line, 1)[1:]:
             word, rest = words[0], " ".join(words[1:])
             if not ODD.search(word):
-                sign = _is_user(word, rest, entry.env.get("PATH", PATH), machine)
-                signs[sign].append((entry.number, word, rest))
-    yes, perhaps, no = signs[_IsUser.YES], signs[_IsUser.PERHAPS], signs[_IsUser.NO]
+                vote = _guess_is_user(word, rest, entry.env.get("PATH", PATH), machine)
+                votes[vote].append((entry.number, word, rest))
+    yes, perhaps, no = votes[_IsUser.YES], votes[_IsUser.PERHAPS], votes[_IsUser.NO]
+    # One line may be a mistake, so it is outvoted by several lines that say the opposite.
     if len(yes) == 1 and len(no) > 1:
         return False
-    alike = max(Counter(word for _, word, _ in perhaps).values(), default=0)
-    against = len(no) > 1 or (bool(no) and (len(yes) + len(perhaps) if yes else alike) < 2)
+    most_with_same_word = max(Counter(word for _, word, _ in perhaps).values(), default=0)
+    supporting = len(yes) + len(perhaps) if yes else most_with_same_word
+    against = len(no) > 1 or (len(no) == 1 and supporting < 2)
     if yes and not against:
         return True
     unsure = yes if against else perhaps
@@ -131,20 +131,21 @@ def _has_time(entry: Entry) -> bool:
     return not further_fields("".join(rest))
 
 
-def _is_user(word: str, rest: str, path: str, machine: Surroundings) -> _IsUser:
+def _guess_is_user(word: str, rest: str, path: str, machine: Surroundings) -> _IsUser:
     """Say whether a word is a user, and the rest of the line a command."""
-    if not _USER.fullmatch(word) or not rest or _ARGUMENT.match(rest):
+    if not _USER_PATTERN.fullmatch(word) or not rest or _ARGUMENT_START_PATTERN.match(rest):
         return _IsUser.NO
     if word == "root":
         return _IsUser.YES
     program, account = machine.is_program(word, path), machine.is_account(word)
     if program and not account:
         return _IsUser.NO
-    if _SCRIPT.match(rest):
+    if _SHELL_KEYWORD_PATTERN.match(rest):
         return _IsUser.YES
     first = rest.split()[0]
-    elsewhere = _COMMAND.match(rest) and not machine.has_file(first)  # its machine may have the program
-    command = machine.is_program(first, path) or elsewhere
+    # A path that doesn't exist here may be a program on the crontab's own machine.
+    may_be_remote_program = _COMMAND_START_PATTERN.match(rest) and not machine.has_file(first)
+    command = machine.is_program(first, path) or may_be_remote_program
     if account and not program:
         return _IsUser.YES if command else _IsUser.PERHAPS
     return _IsUser.PERHAPS if command else _IsUser.HARDLY
@@ -159,11 +160,11 @@ SPOOLS: Final = tuple(
 )
 """Where cron keeps the crontabs of users, each under the user's name."""
 _ROOT: Final = Path("/")
-_DEBIAN: Final = Path("/etc/debian_version")
-_SCRIPTS: Final = re.compile(r"cron\.(?:hourly|daily|weekly|monthly)")
-_LEFT_OVER: Final = re.compile(r"#.*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew|\.dpkg-\w+)", re.DOTALL)
+_DEBIAN_VERSION_FILE: Final = Path("/etc/debian_version")
+_SCRIPT_DIR_PATTERN: Final = re.compile(r"cron\.(?:hourly|daily|weekly|monthly)")
+_BACKUP_FILE_PATTERN: Final = re.compile(r"#.*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew|\.dpkg-\w+)", re.DOTALL)
 """Copies that editors and package managers leave. No cron reads them."""
-_PLAIN: Final = re.compile(r"[A-Za-z0-9_-]+")
+_DEBIAN_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9_-]+")
 """The names in /etc/cron.d that Debian's cron reads."""
 
 Note = Callable[[str], None]
@@ -179,23 +180,23 @@ class Given(NamedTuple):
     cron: CronKind | None = None
 
 
-def find_crontabs(names: Iterable[str], given: Given, read: Callable[[str], str], note: Note) -> Iterator[Crontab]:
+def find_crontabs(names: Iterable[str], options: Given, read: Callable[[str], str], warn: Note) -> Iterator[Crontab]:
     """Yield the crontabs with these names, and those in directories. `-` is standard input. `read` returns a file's
     text. Raises ValueError if a file is no crontab, or if it is unclear who runs its commands."""
     for name in names:
-        for file in _files(name, note):
+        for file in _list_files(name, warn):
             text = read(file)
             if is_script(text):
                 raise ValueError(f"{file} is a script, not a crontab: import the crontab that runs it")
-            yield crontab_of(file, text, given, note)
+            yield crontab_of(file, text, options, warn)
 
 
-def crontab_of(file: str, text: str, given: Given, note: Note) -> Crontab:
+def crontab_of(file: str, text: str, options: Given, warn: Note) -> Crontab:
     """Return a crontab with its owner. If no option says whether its lines name users, decide by its place or content.
     Raises ValueError if it is unclear."""
     path = Path(os.path.abspath(file))
-    crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, given, note)
-    crontab = _with_cron(crontab, path, given)
+    crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, options, warn)
+    crontab = _with_cron(crontab, path, options)
     if path.parent in SPOOLS:
         return crontab._replace(owner=path.name)
     return crontab._replace(path="" if file == "-" else str(path), owner=own_name())
@@ -210,57 +211,59 @@ def own_name() -> str:
 
 
 def is_dropped(name: str, *, debian: bool) -> bool:
-    """Whether cron passes over a file of this name in /etc/cron.d."""
-    return not _PLAIN.fullmatch(name) and (debian or name.startswith(".") or bool(_LEFT_OVER.fullmatch(name)))
+    """Whether cron skips a file of this name in /etc/cron.d."""
+    if _DEBIAN_NAME_PATTERN.fullmatch(name):
+        return False
+    return debian or name.startswith(".") or bool(_BACKUP_FILE_PATTERN.fullmatch(name))
 
 
-def _with_cron(crontab: Crontab, path: Path, given: Given) -> Crontab:
-    """Return a crontab with its kind of cron. If nothing tells that, guess that it is this machine's."""
-    here = machine_cron(_ROOT)
-    by_place = here if path.parent in SPOOLS else None
+def _with_cron(crontab: Crontab, path: Path, options: Given) -> Crontab:
+    """Return a crontab with its kind of cron. Without any evidence, guess that it is this machine's kind."""
+    local_cron = machine_cron(_ROOT)
+    by_place = local_cron if path.parent in SPOOLS else None
     by_name = CronKind.BUSYBOX if path.match("etc/crontabs/*") else None
-    if cron := given.cron or by_place or by_name or text_cron(crontab.text, system=crontab.system):
+    if cron := options.cron or by_place or by_name or text_cron(crontab.text, system=crontab.system):
         return crontab._replace(cron=cron)
-    return crontab._replace(cron=here or CronKind.VIXIE, fix="give --cron busybox or --cron vixie")
+    return crontab._replace(cron=local_cron or CronKind.VIXIE, fix="give --cron busybox or --cron vixie")
 
 
-def _with_users(name: str, path: Path, text: str, given: Given, note: Note) -> Crontab:
-    if given.system is not None:
-        return Crontab(name, text, given.system, given.user)
+def _with_users(name: str, path: Path, text: str, options: Given, warn: Note) -> Crontab:
+    if options.system is not None:
+        return Crontab(name, text, options.system, options.user)
     if path in SYSTEM or path.parent in SYSTEM:
         return Crontab(name, text, system=True)
     if path.parent in SPOOLS:
-        return Crontab(name, text, user=given.user or path.name)
-    if given.cron is CronKind.BUSYBOX:
-        return Crontab(name, text, user=given.user)
+        return Crontab(name, text, user=options.user or path.name)
+    if options.cron is CronKind.BUSYBOX:
+        return Crontab(name, text, user=options.user)
     try:
         system = has_users(text)
     except ValueError as error:
-        if not given.user:
+        if not options.user:
             fix = "give --system if the file has a column with users, or --no-system"
             raise ValueError(f"{name}: {error}: {fix}") from None
         system = False
-    if system and given.user:
-        note(f"{name}: its lines seem to name users: give --system instead of --user if they do")
+    if system and options.user:
+        warn(f"{name}: its lines seem to name users: give --system instead of --user if they do")
     elif system:
-        note(f"{name}: its lines name users, who run the commands: give --no-system if these are programs")
-    return Crontab(name, text, system and not given.user, given.user)
+        warn(f"{name}: its lines name users, who run the commands: give --no-system if these are programs")
+    return Crontab(name, text, system and not options.user, options.user)
 
 
-def _files(name: str, note: Note) -> Iterator[str]:
-    """Yield the name, or the files in the directory of that name, without those that cron doesn't read."""
+def _list_files(name: str, warn: Note) -> Iterator[str]:
+    """Yield the name, or the files in the directory of that name, without the files that cron doesn't read."""
     path = Path(name)
     if name == "-" or not path.is_dir():
         files = [path]
-    elif _SCRIPTS.fullmatch(path.absolute().name):
+    elif _SCRIPT_DIR_PATTERN.fullmatch(path.absolute().name):
         raise ValueError(f"{name} has scripts, not crontabs: import /etc/crontab, which runs them")
     else:
         files = sorted(file for file in path.iterdir() if file.is_file() and not file.name.startswith("."))
     for file in files:
-        dropped = file.absolute().parent.name == "cron.d" and not _PLAIN.fullmatch(file.name)
-        if dropped and is_dropped(file.name, debian=_DEBIAN.exists()):
-            note(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
+        has_unusual_name = file.absolute().parent.name == "cron.d" and not _DEBIAN_NAME_PATTERN.fullmatch(file.name)
+        if has_unusual_name and is_dropped(file.name, debian=_DEBIAN_VERSION_FILE.exists()):
+            warn(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
             continue
-        if dropped:
-            note(f"{file}: Debian's cron doesn't read it, because its name has a dot; cronie does")
+        if has_unusual_name:
+            warn(f"{file}: Debian's cron doesn't read it, because its name has a dot; cronie does")
         yield str(file) if path.is_dir() else name

@@ -1,4 +1,4 @@
-"""Tells which kind of cron reads a crontab, and whether that matters."""
+"""Detects whether a crontab is meant for Vixie's cron or BusyBox's crond, which read some lines differently."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from dkronpy.features.migration.model.move import CronKind
 from dkronpy.features.migration.sources.cron.lines import Entry, command_of, comment_of, entries, words_of
 from dkronpy.features.migration.sources.cron.times import read_times
 
-_PROGRAMS: Final = ("usr/sbin", "sbin", "usr/bin", "bin")
-_ALPINE: Final = re.compile(r"^[^#\n]*\brun-parts\s+/etc/periodic/", re.MULTILINE)
+_PROGRAM_DIRS: Final = ("usr/sbin", "sbin", "usr/bin", "bin")
+_ALPINE_PATTERN: Final = re.compile(r"^[^#\n]*\brun-parts\s+/etc/periodic/", re.MULTILINE)
 """A line of the crontab that Alpine comes with."""
 
 
 def machine_cron(root: Path) -> CronKind | None:
     """Return the kind of cron on the machine whose files are under `root`; None if it has none."""
     for name in ("cron", "crond"):
-        for folder in _PROGRAMS:
+        for folder in _PROGRAM_DIRS:
             program = root / folder / name
             if program.is_symlink() and program.readlink().name.startswith("busybox"):
                 return CronKind.BUSYBOX
@@ -29,36 +29,37 @@ def machine_cron(root: Path) -> CronKind | None:
 
 
 def text_cron(text: str, *, system: bool) -> CronKind | None:
-    """Return the kind of cron that a crontab's text is for, if it shows. `system`: whether its lines name users."""
+    """Return the kind of cron that a crontab's text reveals, or None. `system` says whether its lines name users."""
     if system:
         return CronKind.VIXIE
-    return CronKind.BUSYBOX if _ALPINE.search(text) else None
+    return CronKind.BUSYBOX if _ALPINE_PATTERN.search(text) else None
 
 
 def difference(text: str) -> str:
     """Return the first line of a user's crontab that may be meant for either kind of cron, with both meanings; empty
     if there is none."""
     for entry in entries(text):
-        if meaning := _meanings(entry):
+        if meaning := _describe_ambiguity(entry):
             return f"line {entry.number}: {meaning}"
     return ""
 
 
-def _meanings(entry: Entry) -> str:
+def _describe_ambiguity(entry: Entry) -> str:
     time, *words = words_of(entry.line, 0)
     command = "".join(words)
     if command_of(command.removesuffix(comment_of(command)))[1]:
         return "BusyBox's crond passes % on, but other crons end the command there"
     if command.endswith("\\"):
         return "BusyBox's crond joins it with the next line, but other crons don't"
-    times = _times(time, CronKind.BUSYBOX)
-    if times and times != _times(time, CronKind.VIXIE) and not re.search(r"\d/", re.sub(r"-\d+/", "", time)):
+    times = _canonical_times(time, CronKind.BUSYBOX)
+    # A step without a range (`5/10`) is not reported as ambiguous.
+    if times and times != _canonical_times(time, CronKind.VIXIE) and not re.search(r"\d/", re.sub(r"-\d+/", "", time)):
         return f"BusyBox's crond and other crons run {time!r} at different times"
     return ""
 
 
-def _times(text: str, cron: CronKind) -> object:
-    """Return something that is equal for equal fires; None if this cron can't read the fields."""
+def _canonical_times(text: str, cron: CronKind) -> object:
+    """Return a value that is equal for equivalent schedules, or None if this cron can't read the fields."""
     try:
         return read_times(text, cron).fires
     except ValueError:

@@ -1,6 +1,6 @@
 """Matches the lines of a crontab with the jobs of an earlier import, so that each line keeps its job.
 
-A crontab has no names. Without this, a new line or a new release could give its jobs other ones."""
+Job names are generated, so without this step a new line or a new release could change them."""
 
 from __future__ import annotations
 
@@ -20,25 +20,24 @@ from dkronpy.features.migration.importer.mapped import Mapped, program_name, ren
 from dkronpy.features.migration.sources.cron.names import work_of
 from dkronpy.util.files.text import STANDARD_INPUT
 
-_PLACE: Final = re.compile(r"(.+), line \d+", re.DOTALL)
-_START: Final = re.compile(r"cd (?:[^\n]* \|\| exit 1|/)\n")
+_LOCATION_PATTERN: Final = re.compile(r"(.+), line \d+", re.DOTALL)
+_CD_LINE_PATTERN: Final = re.compile(r"cd (?:[^\n]* \|\| exit 1|/)\n")
 """The line that an import puts before a command, to start it in the user's home."""
 
 
 class Origin(NamedTuple):
-    """What an import reads: crontabs, or directories with them, by their names in messages. Its jobs run on nodes with
-    `tags`, and their names begin with `prefix`."""
+    """The crontab files or directories that an import reads, and the `tags` and name `prefix` that its jobs get."""
 
     files: Sequence[str]
     tags: Mapping[str, str]
     prefix: str = ""
 
     def has(self, file: str) -> bool:
-        """Whether the file is or was one of them."""
+        """Whether a file is one of `files`, or lies in one of these directories."""
         return any(file == name or file.startswith(f"{name.rstrip('/')}/") for name in self.files)
 
 
-class _Line(NamedTuple):
+class _ImportedLine(NamedTuple):
     """A line of a crontab, as its job describes it."""
 
     name: str
@@ -59,81 +58,82 @@ class _Line(NamedTuple):
         """The start of its command, which every cron reads alike."""
         return re.split(r"[\\%#]", self.command)[0].rstrip()
 
-    def may_be(self, old: _Line) -> bool:
-        """Whether this can be an earlier line after a change. Two users' crontabs can have equal lines."""
+    def may_be(self, old: _ImportedLine) -> bool:
+        """Whether this line may be an edited version of `old`. Equal lines of two users are different lines."""
         same_file = self.file == old.file != STANDARD_INPUT  # each user's crontab can come by standard input
         return same_file or not self.user or not old.user or self.user == old.user
 
 
-class _Sign(NamedTuple):
-    """The fields that a line and its job have in common, and what else must be true of the line's index and the job."""
+class _LineMatchRule(NamedTuple):
+    """A line matches a job if the fields named in `common` are equal, and `condition` accepts its index and the job."""
 
     common: str
-    holds: Callable[[int, _Line], bool] | None = None
+    condition: Callable[[int, _ImportedLine], bool] | None = None
 
 
-def _recut(lines: Mapping[int, _Line], common: str) -> _Sign:
-    """Return the sign of a line that was imported as that of another kind of cron, which cuts commands elsewhere."""
+def _other_cron_rule(lines: Mapping[int, _ImportedLine], common: str) -> _LineMatchRule:
+    """Return the rule for a line that was first imported for another kind of cron, which ends commands elsewhere."""
 
-    def holds(index: int, old: _Line) -> bool:
+    def is_other_cron(index: int, old: _ImportedLine) -> bool:
         return lines[index].cron != old.cron
 
-    return _Sign(f"start {common}", holds)
+    return _LineMatchRule(f"start {common}", is_other_cron)
 
 
-def _signs(jobs: Sequence[Mapped], lines: Mapping[int, _Line], prefix: str) -> tuple[_Sign, ...]:
-    """Return the signs from the surest to the weakest: everything; all but the time; the start of the command; the
-    chosen name; only the command, for another user or on other nodes; only the place."""
+def _build_rules(jobs: Sequence[Mapped], lines: Mapping[int, _ImportedLine], prefix: str) -> tuple[_LineMatchRule, ...]:
+    """Return the matching rules, from the most to the least certain."""
 
-    def chosen(index: int, _old: _Line) -> bool:
+    def has_chosen_name(index: int, _old: _ImportedLine) -> bool:
         return jobs[index].chosen
 
-    def named(index: int, old: _Line) -> bool:
+    def has_related_name(index: int, old: _ImportedLine) -> bool:
         return _may_be_named(jobs[index], old, prefix)
 
     return (
-        _Sign("command stdin user tags when"),
-        _Sign("command stdin user tags"),
-        _recut(lines, "file tags when"),
-        _recut(lines, "file tags"),
-        _Sign("name file tags", chosen),
-        _Sign("command stdin", named),
-        _Sign("place tags", named),
+        _LineMatchRule("command stdin user tags when"),
+        _LineMatchRule("command stdin user tags"),
+        _other_cron_rule(lines, "file tags when"),
+        _other_cron_rule(lines, "file tags"),
+        _LineMatchRule("name file tags", has_chosen_name),
+        _LineMatchRule("command stdin", has_related_name),
+        _LineMatchRule("place tags", has_related_name),
     )
 
 
-def _may_be_named(job: Mapped, old: _Line, prefix: str) -> bool:
-    """Whether an import of this line may have given a job its name. Up to release 0.2, that was its first word."""
-    wishes = [job.wish, *([] if job.chosen else [program_name(job.command)])]
-    if any(is_made_from(old.name, name_for(prefix + wish)) for wish in wishes):
+def _may_be_named(job: Mapped, old: _ImportedLine, prefix: str) -> bool:
+    """Whether an import of this line may have named the old job. Up to release 0.2, the name was the first word."""
+    base_names = [job.wish, *([] if job.chosen else [program_name(job.command)])]
+    if any(is_made_from(old.name, name_for(prefix + base_name)) for base_name in base_names):
         return True
     work = work_of(job.command).name
     return f"{old.name}-".startswith(f"{spelled(prefix)}{work}-") and work_of(old.command).name == work
 
 
 def match_jobs(
-    jobs: Sequence[Mapped], stored: Iterable[Mapping[str, Any]], origin: Origin
+    jobs: Sequence[Mapped], stored: Iterable[Mapping[str, Any]], scope: Origin
 ) -> tuple[list[Mapped], list[Mapped]]:
     """Return the jobs of crontabs under the names that they have on the server, and the server's jobs that the crontabs
     no longer have. `stored` are all jobs on the server."""
-    prefix = spelled(origin.prefix)
-    known = [line for job in stored if job["name"].startswith(prefix) and (line := _line(job, job["name"]))]
-    if not known:
+    prefix = spelled(scope.prefix)
+    old_lines = [
+        line for job in stored if job["name"].startswith(prefix) and (line := _line_from_job(job, job["name"]))
+    ]
+    if not old_lines:
         return [*jobs], []
-    lines = {index: line for index, job in enumerate(jobs) if (line := _line(job.document, job.name))}
-    names, known = _paired(lines, known, _signs(jobs, lines, origin.prefix))
-    new = Names(origin.prefix, [*names.values(), *(line.name for line in known)])
+    lines = {index: line for index, job in enumerate(jobs) if (line := _line_from_job(job.document, job.name))}
+    names, old_lines = _pair_lines(lines, old_lines, _build_rules(jobs, lines, scope.prefix))
+    new = Names(scope.prefix, [*names.values(), *(line.name for line in old_lines)])
     for index in sorted(set(range(len(jobs))) - set(names), key=lambda index: (not jobs[index].chosen, index)):
         names[index] = new.new(jobs[index].wish)
-    unread = [job for job in jobs if job.problem]
+    invalid = [job for job in jobs if job.problem]
     users = {line.user for line in lines.values()}
     gone = [
         Mapped(line.name, {}, "cron", line.place)
-        for line in known
-        if origin.has(line.file)
-        and line.tags == frozenset(origin.tags.items())
+        for line in old_lines
+        if scope.has(line.file)
+        and line.tags == frozenset(scope.tags.items())
         and (line.file != STANDARD_INPUT or line.user in users)
-        and not any(_may_be_named(job, line, origin.prefix) for job in unread)
+        and not any(_may_be_named(job, line, scope.prefix) for job in invalid)
     ]
     return [_with_name(job, names[index]) for index, job in enumerate(jobs)], gone
 
@@ -146,45 +146,46 @@ def _with_name(job: Mapped, name: str) -> Mapped:
 
 
 def earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mapping[str, Any]]) -> dict[int, str]:
-    """Return the names of the imported jobs that have the commands of these, by their index. Names and places don't
-    count, because they say nothing about a pasted crontab."""
-    lines = {number: line for number, job in enumerate(documents) if (line := _line(job, ""))}
-    known = [line for job in stored if (line := _line(job, job["name"]))]
-    signs = map(_Sign, ("command stdin user tags when", "command stdin when", "command stdin"))
-    return _paired(lines, known, [*signs, _recut(lines, "when")])[0]
+    """Map the index of each document to the name of an imported job with the same command. Names and locations are
+    ignored, because they say nothing about a pasted crontab."""
+    lines = {number: line for number, job in enumerate(documents) if (line := _line_from_job(job, ""))}
+    old_lines = [line for job in stored if (line := _line_from_job(job, job["name"]))]
+    rules = map(_LineMatchRule, ("command stdin user tags when", "command stdin when", "command stdin"))
+    return _pair_lines(lines, old_lines, [*rules, _other_cron_rule(lines, "when")])[0]
 
 
-def _paired(
-    lines: Mapping[int, _Line], known: list[_Line], signs: Iterable[_Sign]
-) -> tuple[dict[int, str], list[_Line]]:
+def _pair_lines(
+    lines: Mapping[int, _ImportedLine], old_lines: list[_ImportedLine], rules: Iterable[_LineMatchRule]
+) -> tuple[dict[int, str], list[_ImportedLine]]:
     """Return the name of the known job for each line that has one, and the jobs that are left."""
     names: dict[int, str] = {}
-    for fields, holds in signs:
+    for fields, condition in rules:
         common = attrgetter(*fields.split())
-        jobs: defaultdict[Hashable, deque[_Line]] = defaultdict(deque)
-        for line in known:
+        jobs: defaultdict[Hashable, deque[_ImportedLine]] = defaultdict(deque)
+        for line in old_lines:
             jobs[common(line)].append(line)
         for index, line in lines.items():
             same = jobs.get(common(line), ()) if index not in names else ()
-            if old := next((old for old in same if line.may_be(old) and (not holds or holds(index, old))), None):
+            matches = (old for old in same if line.may_be(old) and (not condition or condition(index, old)))
+            if old := next(matches, None):
                 jobs[common(line)].remove(old)
                 names[index] = old.name
-        taken = set(names.values())
-        known = [line for line in known if line.name not in taken]
-    return names, known
+        matched = set(names.values())
+        old_lines = [line for line in old_lines if line.name not in matched]
+    return names, old_lines
 
 
-def _line(job: Mapping[str, Any], name: str) -> _Line | None:
+def _line_from_job(job: Mapping[str, Any], name: str) -> _ImportedLine | None:
     """Return the line that a job was imported from; None if it comes from elsewhere."""
     metadata = job.get("metadata") or {}
     place = metadata.get("imported_from", "")
     config = job.get("executor_config") or {}
-    if not _PLACE.fullmatch(place) or "nrpe_command" in metadata or "command" not in config:
+    if not _LOCATION_PATTERN.fullmatch(place) or "nrpe_command" in metadata or "command" not in config:
         return None
-    return _Line(
+    return _ImportedLine(
         name,
         place,
-        metadata.get("imported_command") or _command(config["command"])[:MAX_TEXT],
+        metadata.get("imported_command") or _original_command(config["command"])[:MAX_TEXT],
         base64.b64decode(config.get("payload", "")).rstrip(b"\n"),
         config.get("su", ""),
         (job["schedule"], job.get("timezone", "")),
@@ -193,13 +194,13 @@ def _line(job: Mapping[str, Any], name: str) -> _Line | None:
     )
 
 
-def _command(script: str) -> str:
+def _original_command(script: str) -> str:
     """Return the command as the crontab had it. Jobs that release 0.1 imported only have the script."""
-    script = _START.sub("", script, count=1)
+    script = _CD_LINE_PATTERN.sub("", script, count=1)
     if script.startswith("exec "):
         try:
             words = shlex.split(script)
-        except ValueError:  # somebody has changed it
+        except ValueError:  # a user has edited the script
             return script
         if len(words) == 4 and words[2] == "-c":
             return words[3]

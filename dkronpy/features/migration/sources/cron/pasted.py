@@ -1,4 +1,4 @@
-"""Turns a pasted crontab into jobs. It comes from another machine, so only its text counts."""
+"""Converts a crontab that a user has pasted into jobs. It comes from another machine, so only its text is used."""
 
 from __future__ import annotations
 
@@ -32,17 +32,17 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
             system = pasted.cron is not CronKind.BUSYBOX and has_users(pasted.text, ELSEWHERE)
     except ValueError as error:
         raise SpecError([("system", f"{error}: say whether the lines name users")]) from None
-    known = (None if system else pasted.cron) or text_cron(pasted.text, system=system)
-    cron, fix = known or CronKind.VIXIE, "" if known else "say which cron reads the crontab"
-    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, fix=fix)])
-    documents = [_document(job, pasted) for job in jobs]
+    known_cron = (None if system else pasted.cron) or text_cron(pasted.text, system=system)
+    cron, cron_hint = known_cron or CronKind.VIXIE, "" if known_cron else "say which cron reads the crontab"
+    jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, fix=cron_hint)])
+    documents = [_build_document(job, pasted) for job in jobs]
     earlier = earlier_jobs(documents, map(asdict, stored))
     names = Names(pasted.prefix, [*(job.name for job in stored), *pasted.names.values()])
-    places = [*entries(pasted.text, cron)]
-    # New jobs get the plainest names.
+    crontab_entries = [*entries(pasted.text, cron)]
+    # Lines that were not imported before are named first, so that they get the names without a number.
     for index in sorted(range(len(jobs)), key=lambda index: (index in earlier, not jobs[index].chosen)):
         if documents[index]:
-            chosen = pasted.names.get(str(places[index].number))
+            chosen = pasted.names.get(str(crontab_entries[index].number))
             documents[index]["name"] = names.new(jobs[index].wish) if chosen is None else chosen
     lines = [
         PastedLine(
@@ -53,16 +53,16 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
             job.problem.removeprefix(f"{job.place}: "),
             earlier.get(index, ""),
         )
-        for index, (entry, job) in enumerate(zip(places, jobs, strict=True))
+        for index, (entry, job) in enumerate(zip(crontab_entries, jobs, strict=True))
     ]
-    return PastedLines(system, cron, "" if known else difference(pasted.text), lines)
+    return PastedLines(system, cron, "" if known_cron else difference(pasted.text), lines)
 
 
-def _document(job: Mapped, pasted: PastedCrontab) -> Json:
-    given = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
-    return {} if job.problem else {**{field: value for field, value in given.items() if value}, **job.document}
+def _build_document(job: Mapped, pasted: PastedCrontab) -> Json:
+    defaults = {"timezone": pasted.timezone, "tags": pasted.tags, "owner": pasted.owner}
+    return {} if job.problem else {**{field: value for field, value in defaults.items() if value}, **job.document}
 
 
 def _notes(job: Mapped) -> list[str]:
-    """Return what works differently here, except for what the request has fields for."""
+    """Return how the job differs from cron, except in time zone and user, which the request has fields for."""
     return [change.text for change in job.changes if change.kind is not ChangeKind.ZONE and change != NO_USER]

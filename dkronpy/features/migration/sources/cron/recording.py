@@ -1,4 +1,4 @@
-"""Wraps each command of a crontab in `dkron record`. cron keeps running them, and everything else stays as it is."""
+"""Wraps each command of a crontab in `dkron record`, so that cron keeps running it but the cluster sees its runs."""
 
 from __future__ import annotations
 
@@ -12,19 +12,21 @@ from dkronpy.features.migration.model.move import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.lines import RECORDED, Entry, command_of, comment_of, entries
 
-_MAX_COMMAND: Final = 998
-"""The longest command (bytes) that Vixie's cron accepts."""
-_SHELLS: Final = frozenset({"ash", "bash", "csh", "dash", "fish", "ksh", "mksh", "sh", "tcsh", "zsh"})
+_MAX_COMMAND_BYTES: Final = 998
+"""The longest command that Vixie's cron accepts."""
+_KNOWN_SHELLS: Final = frozenset({"ash", "bash", "csh", "dash", "fish", "ksh", "mksh", "sh", "tcsh", "zsh"})
 """Shells that read a text in single quotes alike."""
 
-_PARTS: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
-_SYSTEM_PARTS: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+\S+[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
+_USER_LINE_PATTERN: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
+_SYSTEM_LINE_PATTERN: Final = re.compile(
+    r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+\S+[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL
+)
 """What precedes the command, with cronie's option -n, and the command."""
-_SCHEDULE: Final = re.compile(r"--schedule(?:=|\s+)(?:'[^']*'|\S+)")
+_SCHEDULE_OPTION_PATTERN: Final = re.compile(r"--schedule(?:=|\s+)(?:'[^']*'|\S+)")
 
-_PROGRAM: Final = re.compile(r"[A-Za-z0-9_./~+-]+")
-_OPERATOR: Final = re.compile(r"[;|&()`]")
-_REDIRECTION: Final = re.compile(r"[0-9]*[<>]&[0-9-]+|&>>?")
+_PROGRAM_PATTERN: Final = re.compile(r"[A-Za-z0-9_./~+-]+")
+_OPERATOR_PATTERN: Final = re.compile(r"[;|&()`]")
+_REDIRECTION_PATTERN: Final = re.compile(r"[0-9]*[<>]&[0-9-]+|&>>?")
 """Redirections with a character that is otherwise an operator."""
 
 
@@ -44,57 +46,60 @@ def recorded(crontab: Crontab, prefix: str, program: str) -> Recorded:
     lines = text.split("\n")
     notes: dict[int, str] = {}
     jobs = zip(entries(text, crontab.cron), read_crontabs([crontab], prefix), strict=True)
-    for entry, job in sorted(jobs, key=lambda both: not both[1].chosen):
+    for entry, job in sorted(jobs, key=lambda pair: not pair[1].chosen):
         if entry.taken:
             continue
-        place = entry.number - 1
-        if match := RECORDED.search(lines[place]):
-            lines[place] = _rescheduled(lines[place], match, job)
+        index = entry.number - 1
+        if match := RECORDED.search(lines[index]):
+            lines[index] = _update_schedule(lines[index], match, job)
             continue
         try:
-            if place and lines[place - 1].endswith("\\") and crontab.fix:
+            if index and lines[index - 1].endswith("\\") and crontab.fix:
                 raise ValueError(f"BusyBox's crond joins it with the line above, but other crons don't: {crontab.fix}")
-            lines[place] = _wrapped(lines[place], crontab, entry, program, job, names)
+            lines[index] = _wrap_line(lines[index], crontab, entry, program, job, names)
         except ValueError as error:
-            notes[place] = f"{job.place} stays as it is: {error}"
-    return Recorded("\n".join(lines), [notes[place] for place in sorted(notes)])
+            notes[index] = f"{job.place} stays as it is: {error}"
+    return Recorded("\n".join(lines), [notes[index] for index in sorted(notes)])
 
 
-def _wrapped(line: str, crontab: Crontab, entry: Entry, program: str, job: Mapped, names: Names) -> str:
+def _wrap_line(line: str, crontab: Crontab, entry: Entry, program: str, job: Mapped, names: Names) -> str:
     """Return a line with its command wrapped. Raises ValueError if that is not possible."""
-    parts = (_SYSTEM_PARTS if crontab.system else _PARTS).fullmatch(line)
+    parts = (_SYSTEM_LINE_PATTERN if crontab.system else _USER_LINE_PATTERN).fullmatch(line)
     if parts is None:
         raise ValueError("it has no command")
     before, text = parts.groups()
     shell, vixie = entry.env.get("SHELL", "/bin/sh"), crontab.cron is CronKind.VIXIE
     if r"\\%" in text and vixie:
         raise ValueError(r"not every cron reads \\% alike")
-    if shell.rpartition("/")[2] not in _SHELLS:
+    if shell.rpartition("/")[2] not in _KNOWN_SHELLS:
         raise ValueError(f"{shell} may not be a shell")
     if text.endswith("\\") and (crontab.fix or not vixie):
         raise ValueError("BusyBox's crond joins it with the next line: write the command on one line")
-    command = _for_any_cron(text, shell, crontab.fix) if crontab.fix else _one_program(text, shell, crontab.cron)
-    name, settings = names.new(job.wish), _settings(job)
-    for chosen in (settings, settings[:0]):
-        start = " ".join([program, *chosen, name, "-- "])
+    command = _for_any_cron(text, shell, crontab.fix) if crontab.fix else _as_single_program(text, shell, crontab.cron)
+    name, settings = names.new(job.wish), _schedule_options(job)
+    # If the line gets too long, try again without the schedule.
+    for options in (settings, ()):
+        start = " ".join([program, *options, name, "-- "])
         if not vixie and "#" in start:
             raise ValueError(f"BusyBox's crond would end it at the # in {program}")
         start = start.replace("%", r"\%") if vixie else start
-        if not vixie or len((start + command).encode(errors="surrogateescape")) <= _MAX_COMMAND:
+        if not vixie or len((start + command).encode(errors="surrogateescape")) <= _MAX_COMMAND_BYTES:
             return before + start + command
-    raise ValueError(f"with dkron record, the command would be longer than the {_MAX_COMMAND} bytes that cron allows")
+    raise ValueError(
+        f"with dkron record, the command would be longer than the {_MAX_COMMAND_BYTES} bytes that cron allows"
+    )
 
 
-def _for_any_cron(text: str, shell: str, fix: str) -> str:
-    """Return `_one_program` for a crontab whose cron is unknown. Raises ValueError if that depends on the cron."""
+def _for_any_cron(text: str, shell: str, cron_hint: str) -> str:
+    """Call `_as_single_program` for an unknown kind of cron. Raises ValueError if the result depends on the kind."""
     comment = comment_of(text)
-    forms = {_one_program(text.removesuffix(comment), shell, cron) for cron in CronKind}
+    forms = {_as_single_program(text.removesuffix(comment), shell, cron) for cron in CronKind}
     if len(forms) > 1:
-        raise ValueError(f"BusyBox's crond ends a command at #, and other crons at %: {fix}")
+        raise ValueError(f"BusyBox's crond ends a command at #, and other crons at %: {cron_hint}")
     return forms.pop() + comment
 
 
-def _one_program(text: str, shell: str, cron: CronKind) -> str:
+def _as_single_program(text: str, shell: str, cron: CronKind) -> str:
     """Return the rest of a line with a single program in the place of its command."""
     command, rest = command_of(text, cron)
     if not rest.startswith("%"):
@@ -106,15 +111,15 @@ def _one_program(text: str, shell: str, cron: CronKind) -> str:
 
 
 def _is_simple(command: str) -> bool:
-    """Whether the command needs no shell of its own. Its redirections then belong to `dkron record`, which so records
-    what goes to a log or to /dev/null."""
+    """Whether the command needs no shell of its own. Its redirections then apply to `dkron record`, which can therefore
+    record output that goes to a log or to /dev/null."""
     program = command.partition(" ")[0]
-    if not _PROGRAM.fullmatch(program) or BUILTIN.fullmatch(program):
+    if not _PROGRAM_PATTERN.fullmatch(program) or BUILTIN.fullmatch(program):
         return False
-    return not _OPERATOR.search(_REDIRECTION.sub(" ", command))
+    return not _OPERATOR_PATTERN.search(_REDIRECTION_PATTERN.sub(" ", command))
 
 
-def _settings(job: Mapped) -> list[str]:
+def _schedule_options(job: Mapped) -> list[str]:
     """Return the options with the job's schedule, if it has one that this server can follow."""
     if job.problem or job.source_fires is None:
         return []
@@ -122,9 +127,9 @@ def _settings(job: Mapped) -> list[str]:
     return [f"--{name} {shlex.quote(str(value))}" for name, value in fields if value]
 
 
-def _rescheduled(line: str, match: re.Match[str], job: Mapped) -> str:
+def _update_schedule(line: str, match: re.Match[str], job: Mapped) -> str:
     """Return a wrapped line with the schedule that its fields have now."""
-    old, settings = _SCHEDULE.search(match[0]), _settings(job)
+    old, settings = _SCHEDULE_OPTION_PATTERN.search(match[0]), _schedule_options(job)
     if old is None or not settings:
         return line
     start = match.start()

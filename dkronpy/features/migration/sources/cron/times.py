@@ -15,12 +15,12 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.cron import DAY_OF_MONTH, HOUR, MINUTE, MONTH, WEEKDAY, Field, expand
 from dkronpy.core.schedule.zones import DAY as SECONDS_A_DAY
 from dkronpy.core.schedule.zones import EPOCH_ORDINAL, Zone, zone
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.model.move import CronKind
 
 REBOOT: Final = "@reboot"
-_FIELDS: Final = (MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
-_NAMED: Final = {
+_TIME_FIELDS: Final = (MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
+_NAMED_SCHEDULES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
     "@monthly": "0 0 1 * *",
@@ -30,25 +30,41 @@ _NAMED: Final = {
     "@hourly": "0 * * * *",
     "@every_minute": "* * * * *",
 }
-_ITEM: Final = re.compile(
+_ITEM_PATTERN: Final = re.compile(
     r"(\*|\d{1,4}|[a-z]{3})(?:(-|~)(\d{1,4}|[a-z]{3})?)?(?:/(\d{1,4}))?", re.IGNORECASE | re.ASCII
 )
-_MARKER: Final = "~"
-_HORIZON: Final = 12 * 366
-"""Days to search. 29 February can be eight years away."""
+_RANDOM_MARKER: Final = "~"
+_MAX_SEARCH_DAYS: Final = 12 * 366
+"""The next 29 February can be eight years away."""
 
 
 class Values(NamedTuple):
-    """A field's values. `star` is whether its text begins with a star: cron's rules on days and clock changes depend on
-    it."""
+    """The values of a time field. `star` says whether the field counts as a wildcard, which affects how the two day
+    fields combine and what happens at clock changes."""
 
     numbers: frozenset[int]
     star: bool
 
+    def as_list(self) -> str:
+        return ",".join(map(str, sorted(self.numbers)))
+
+    def is_meant_by(self, text: str, field: Field) -> bool:
+        """Whether dkronpy reads a field's text as exactly these values."""
+        try:
+            return expand(text, field).mask == sum(1 << number for number in self.numbers)
+        except ScheduleError:
+            return False
+
+
+def matches_day(day: date, days: Values, months: Values, weekdays: Values) -> bool:
+    """Apply cron's rule: a date must match both day fields if one is a wildcard, and otherwise either of them."""
+    combine = all if days.star or weekdays.star else any
+    return day.month in months.numbers and combine((day.day in days.numbers, day.isoweekday() % 7 in weekdays.numbers))
+
 
 class Times(NamedTuple):
-    """When a line runs. `schedule` has the same meaning here, and `rewritten` says which fields differ. If cron draws a
-    time at random, `drawn` is true."""
+    """A line's parsed time fields. `schedule` is their equivalent in dkronpy's syntax, and `rewritten` has a message
+    for each field that had to change. `is_random` says whether cron picks a time at random."""
 
     schedule: str
     rewritten: tuple[str, ...]
@@ -57,7 +73,7 @@ class Times(NamedTuple):
 
     @property
     def fires(self) -> tuple[object, ...]:
-        """What decides when it fires, however the fields are written."""
+        """A value that is equal for all spellings of the same schedule."""
         minutes, hours, days, months, weekdays = self.values
         join = all if days.star or weekdays.star else any
         dates = product(range(1, 32), range(7))
@@ -68,159 +84,156 @@ class Times(NamedTuple):
 @functools.lru_cache(maxsize=16384)
 def read_times(text: str, cron: CronKind = CronKind.VIXIE) -> Times:
     """Read five fields, or a name such as `@daily`. Raises ValueError, which names the field."""
-    if text.startswith("@") and text not in _NAMED:
-        raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED, REBOOT))}")
-    given = _NAMED.get(text, text).split()
+    if text.startswith("@") and text not in _NAMED_SCHEDULES:
+        raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED_SCHEDULES, REBOOT))}")
+    texts = _NAMED_SCHEDULES.get(text, text).split()
     if cron is CronKind.BUSYBOX:
-        return _busybox_times(given)
-    meant = [_values(part, place) for part, place in zip(given, _FIELDS, strict=True)]
-    written = [_written(*both) for both in zip(given, _FIELDS, meant, strict=True)]
+        return _busybox_times(texts)
+    parsed = [_parse_field(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
+    translated = [_translate_field(*field_parts) for field_parts in zip(texts, _TIME_FIELDS, parsed, strict=True)]
     rewritten = tuple(
-        f"{place.name} {old!r} becomes {new!r}, which means the same"
-        for old, new, place in zip(given, written, _FIELDS, strict=True)
-        if old != new and _MARKER not in old
+        f"{field.name} {old!r} becomes {new!r}, which means the same"
+        for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
+        if old != new and _RANDOM_MARKER not in old
     )
-    return Times(" ".join(written), rewritten, any(_MARKER in part for part in given), tuple(meant))
+    return Times(" ".join(translated), rewritten, any(_RANDOM_MARKER in part for part in texts), tuple(parsed))
 
 
 @functools.lru_cache(maxsize=16384)
-def cron_fires(text: str, timezone: str, after: int, count: int, cron: CronKind = CronKind.VIXIE) -> list[int]:
-    """Return the next fires (ns) by cron's own rules."""
-    return list(islice(_fires(read_times(text, cron).values, zone(timezone), after, cron), count))
+def cron_fires(text: str, timezone: str, after: TimeNs, count: int, cron: CronKind = CronKind.VIXIE) -> list[TimeNs]:
+    """Return the next times at which cron would run the line."""
+    return list(islice(_iterate_fires(read_times(text, cron).values, zone(timezone), after, cron), count))
 
 
-def _values(text: str, place: Field) -> Values:
+def _parse_field(text: str, field: Field) -> Values:
     """Return a field's values as cron reads it. Raises ValueError."""
-    high = place.high
+    high = field.high
     numbers: set[int] = set()
     for item in text.split(","):
-        match = _ITEM.fullmatch(item)
-        if item == _MARKER:
-            numbers.update(range(place.low, place.low + place.modulus))
+        match = _ITEM_PATTERN.fullmatch(item)
+        if item == _RANDOM_MARKER:
+            numbers.update(range(field.low, field.low + field.modulus))
             continue
         if match is None:
-            raise ValueError(f"{place.name}: {item!r} is not a value, a range or *, with or without a step")
+            raise ValueError(f"{field.name}: {item!r} is not a value, a range or *, with or without a step")
         first, sign, last, step = match.groups()
-        if sign == _MARKER:
-            numbers.update(range(_number(first, place), (_number(last, place) if last else high) + 1))
+        if sign == _RANDOM_MARKER:
+            numbers.update(range(_parse_number(first, field), (_parse_number(last, field) if last else high) + 1))
             continue
         if sign and not last:
-            raise ValueError(f"{place.name}: {item!r} has no end")
-        low = place.low if first == "*" else _number(first, place)
-        top = high if first == "*" else _number(last, place) if last else high if step else low
-        if place is WEEKDAY and last and top == 0 < low:
+            raise ValueError(f"{field.name}: {item!r} has no end")
+        low = field.low if first == "*" else _parse_number(first, field)
+        if first == "*" or (step and not last):
+            top = high
+        else:
+            top = _parse_number(last or first, field)
+        if field is WEEKDAY and last and top == 0 < low:
             top = 7  # cronie's fri-sun
-        if place.low <= top < low <= high and step != "0":
-            expand(item, place)  # raises an error with the two ranges to write instead
-        if not place.low <= low <= top <= high or step == "0":
+        if field.low <= top < low <= high and step != "0":
+            expand(item, field)  # raises an error with the two ranges to write instead
+        if not field.low <= low <= top <= high or step == "0":
             raise ValueError(
-                f"{place.name}: {item!r} must be within {place.low}-{high}, in ascending order, with a step from 1"
+                f"{field.name}: {item!r} must be within {field.low}-{high}, in ascending order, with a step from 1"
             )
         numbers.update(range(low, top + 1, int(step or 1)))
-    if place is WEEKDAY:
+    if field is WEEKDAY:
         numbers = {number % 7 for number in numbers}
     return Values(frozenset(numbers), text.startswith("*"))
 
 
-def _number(text: str, place: Field) -> int:
-    names = place.names.split()
+def _parse_number(text: str, field: Field) -> int:
+    names = field.names.split()
     if text.upper() in names:
-        return names.index(text.upper()) + place.low
+        return names.index(text.upper()) + field.low
     if not text.isdigit():
-        raise ValueError(f"{place.name}: {text!r} is not a number")
+        raise ValueError(f"{field.name}: {text!r} is not a number")
     return int(text)
 
 
-def _written(text: str, place: Field, meant: Values) -> str:
-    """Return the field with the same meaning here."""
-    if _MARKER in text:
+def _translate_field(text: str, field: Field, parsed: Values) -> str:
+    """Return a field's text in dkronpy's syntax, with the meaning that it has for cron."""
+    if _RANDOM_MARKER in text:
         if "," in text or "/" in text:
             raise ValueError(
-                f"{place.name}: {text!r} picks one of several values at random, which is not possible here"
+                f"{field.name}: {text!r} picks one of several values at random, which is not possible here"
             )
-        return "H" if text == _MARKER else f"H({min(meant.numbers)}-{max(meant.numbers)})"
-    try:
-        if expand(text, place).mask == sum(1 << number for number in meant.numbers):
-            return text
-    except ScheduleError:
-        pass  # cron accepts more than this server
-    values = ",".join(map(str, sorted(meant.numbers)))
+        return "H" if text == _RANDOM_MARKER else f"H({min(parsed.numbers)}-{max(parsed.numbers)})"
+    if parsed.is_meant_by(text, field):
+        return text
+    values = parsed.as_list()
     # Keep the star: it decides whether a day must match both of its fields.
-    return f"*/{place.high},{values}" if meant.star and place in (DAY_OF_MONTH, WEEKDAY) else values
+    return f"*/{field.high},{values}" if parsed.star and field in (DAY_OF_MONTH, WEEKDAY) else values
 
 
-def _busybox_times(given: list[str]) -> Times:
+def _busybox_times(texts: list[str]) -> Times:
     """Read five fields as BusyBox's crond does. A day must match one of its fields, unless that has all values."""
-    numbers = [_busybox_numbers(part, place) for part, place in zip(given, _FIELDS, strict=True)]
-    meant: list[Values] = []
-    written: list[str] = []
-    for text, place, own in zip(given, _FIELDS, numbers, strict=True):
-        whole = len(own) == _busybox_size(place)
-        values = Values(frozenset(number for number in own if number >= place.low), whole)
+    numbers = [_busybox_numbers(part, field) for part, field in zip(texts, _TIME_FIELDS, strict=True)]
+    parsed: list[Values] = []
+    translated: list[str] = []
+    for text, field, field_numbers in zip(texts, _TIME_FIELDS, numbers, strict=True):
+        has_all = len(field_numbers) == _busybox_size(field)
+        values = Values(frozenset(number for number in field_numbers if number >= field.low), has_all)
         if not values.numbers:
-            raise ValueError(f"{place.name}: {text!r} has no day for BusyBox's crond, which counts its steps from 0")
-        meant.append(values)
-        if place in (DAY_OF_MONTH, WEEKDAY) and whole != text.startswith("*"):
-            written.append("*" if whole else ",".join(map(str, sorted(values.numbers))))
+            raise ValueError(f"{field.name}: {text!r} has no day for BusyBox's crond, which counts its steps from 0")
+        parsed.append(values)
+        if field in (DAY_OF_MONTH, WEEKDAY) and has_all != text.startswith("*"):
+            translated.append("*" if has_all else values.as_list())
         else:
-            written.append(_written(text, place, values))
+            translated.append(_translate_field(text, field, values))
     rewritten = tuple(
-        f"{place.name} {old!r} becomes {new!r}, which is what it means to BusyBox's crond"
-        for old, new, place in zip(given, written, _FIELDS, strict=True)
+        f"{field.name} {old!r} becomes {new!r}, which is what it means to BusyBox's crond"
+        for old, new, field in zip(texts, translated, _TIME_FIELDS, strict=True)
         if old != new
     )
-    return Times(" ".join(written), rewritten, False, tuple(meant))
+    return Times(" ".join(translated), rewritten, False, tuple(parsed))
 
 
-def _busybox_size(place: Field) -> int:
+def _busybox_size(field: Field) -> int:
     """Return how many values a field has for BusyBox's crond, whose months begin with day 0."""
-    return place.high + 1 if place is DAY_OF_MONTH else place.modulus
+    return field.high + 1 if field is DAY_OF_MONTH else field.modulus
 
 
-def _busybox_numbers(text: str, place: Field) -> set[int]:
+def _busybox_numbers(text: str, field: Field) -> set[int]:
     """Return a field's values. A range may run past the end of the field, and a step needs a range."""
-    size, low = _busybox_size(place), int(place is MONTH)
+    size, low = _busybox_size(field), int(field is MONTH)
     numbers: set[int] = set()
     for item in text.split(","):
-        match = _ITEM.fullmatch(item)
-        if match is None or _MARKER in item or (match[2] and not match[3]) or (match[4] and not int(match[4])):
-            raise ValueError(f"{place.name}: {item!r} is not a value, a range or *, with or without a step")
+        match = _ITEM_PATTERN.fullmatch(item)
+        if match is None or _RANDOM_MARKER in item or (match[2] and not match[3]) or (match[4] and not int(match[4])):
+            raise ValueError(f"{field.name}: {item!r} is not a value, a range or *, with or without a step")
         first, _, last, step = match.groups()
-        start = low if first == "*" else _number(first, place)
-        end = low + size - 1 if first == "*" else _number(last, place) if last else start
-        if place is WEEKDAY and start <= 1 and end == 7:
+        start = low if first == "*" else _parse_number(first, field)
+        end = low + size - 1 if first == "*" else _parse_number(last or first, field)
+        if field is WEEKDAY and start <= 1 and end == 7:
             start, end = 0, 6
         if not (low <= start < low + size and low <= end < low + size):
-            if place is WEEKDAY and 7 in (start, end):
+            if field is WEEKDAY and 7 in (start, end):
                 raise ValueError(f"BusyBox's crond has no weekday 7, and runs {item!r} every day: write 0, or *")
-            raise ValueError(f"{place.name}: {item!r} must be within {place.low}-{low + size - 1}")
+            raise ValueError(f"{field.name}: {item!r} must be within {field.low}-{low + size - 1}")
         steps = range(0, (end - start) % size + 1, int(step or 1))
         numbers.update((start + offset - low) % size + low for offset in steps)
     return numbers
 
 
-def _fires(meant: tuple[Values, ...], where: Zone, after: int, cron: CronKind) -> Iterator[int]:
-    minutes, hours, days, months, weekdays = meant
-    both = days.star or weekdays.star
+def _iterate_fires(parsed: tuple[Values, ...], timezone: Zone, after: TimeNs, cron: CronKind) -> Iterator[TimeNs]:
+    minutes, hours, days, months, weekdays = parsed
     wildcard = minutes.star or hours.star or cron is CronKind.BUSYBOX
     clock = [hour * 3600 + minute * 60 for hour, minute in product(sorted(hours.numbers), sorted(minutes.numbers))]
-    today = where.to_local(after // SECOND) // SECONDS_A_DAY
-    for number in range(today - 1, today + _HORIZON):
-        day = date.fromordinal(number + EPOCH_ORDINAL)
-        in_month, in_week = day.day in days.numbers, day.isoweekday() % 7 in weekdays.numbers
-        if day.month in months.numbers and (in_month and in_week if both else in_month or in_week):
-            times = _on(number * SECONDS_A_DAY, clock, where, wildcard=wildcard)
+    today = timezone.to_local(after // SECOND) // SECONDS_A_DAY
+    for number in range(today - 1, today + _MAX_SEARCH_DAYS):
+        if matches_day(date.fromordinal(number + EPOCH_ORDINAL), days, months, weekdays):
+            times = _fires_on_day(number * SECONDS_A_DAY, clock, timezone, wildcard=wildcard)
             yield from (time * SECOND for time in times if time * SECOND > after)
 
 
-def _on(midnight: int, clock: list[int], where: Zone, *, wildcard: bool) -> list[int]:
+def _fires_on_day(midnight: int, clock: list[int], timezone: Zone, *, wildcard: bool) -> list[int]:
     """Return when (seconds since the epoch) cron runs on a day. `midnight` is its start on the local clock, and `clock`
     has the times in seconds after it."""
-    begin, end = where.to_utc(midnight), where.to_utc(midnight + SECONDS_A_DAY)
+    begin, end = timezone.to_utc(midnight), timezone.to_utc(midnight + SECONDS_A_DAY)
     if end - begin == SECONDS_A_DAY:
         return [begin + time for time in clock]
     if wildcard:  # whenever the clock shows one of the times
-        shown = {midnight + time for time in clock}
-        return [minute for minute in range(begin, end, 60) if where.to_local(minute) in shown]
+        local_times = {midnight + time for time in clock}
+        return [minute for minute in range(begin, end, 60) if timezone.to_local(minute) in local_times]
     # Once if the clock shows a time twice, and at the change if it skips it.
-    return sorted({where.to_utc(midnight + time) for time in clock})
+    return sorted({timezone.to_utc(midnight + time) for time in clock})

@@ -1,1 +1,1 @@
-"""Imports, watches and switches the jobs of Dkron and of other dkronpy clusters."""
+"""Imports the jobs of Dkron or of another dkronpy cluster, observes their runs there, and stops them for a cutover."""

@@ -1,4 +1,7 @@
-"""Turns an ACL policy of Dkron Pro into roles. A job gets a level only if the policy allows all that it includes."""
+"""Converts an ACL policy of Dkron Pro into dkronpy's roles, without granting more than the policy did.
+
+A role grants a level (viewer, runner, editor or admin) on the jobs whose names match its patterns. A pattern only gets
+a level if the policy allows everything that this level includes."""
 
 from __future__ import annotations
 
@@ -12,22 +15,22 @@ from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.sources.dkron.acl_policies import AclPolicy, includes
 
 _LEVELS: Final = tuple(Level)
-_ALL: Final = "*"
-_NONE: Final = -1
+_ALL_JOBS: Final = "*"
+_NO_RANK: Final = -1
 """The rank of jobs without a level. Otherwise a rank is a position in `_LEVELS`."""
 
 
 class _Ability(NamedTuple):
-    """Something that a level allows. Each of `ways` allowed it in Dkron: a capability and a path, with {} for the job.
-    If it is `implied`, it is part of what the level's other abilities allow."""
+    """An action that a level allows. In Dkron, any of the `requests` performs it: a capability and a path, with {} for
+    the job. A policy need not allow an `implied` action, because the level's other actions already cover it."""
 
     level: Level
     text: str
-    ways: tuple[str, ...]
+    requests: tuple[str, ...]
     implied: bool = False
 
-    def allowed(self, policy: AclPolicy, jobs: str) -> bool:
-        return any(policy.allows(*way.format(jobs).split(" ", 1)) for way in self.ways)
+    def is_allowed(self, policy: AclPolicy, jobs: str) -> bool:
+        return any(policy.allows(*request.format(jobs).split(" ", 1)) for request in self.requests)
 
 
 _ABILITIES: Final = (
@@ -50,10 +53,10 @@ _ABILITIES: Final = (
     _Ability(Level.ADMIN, "pause", ("create /v1/pause",)),
     _Ability(Level.ADMIN, "unpause", ("create /v1/unpause",)),
 )
-_CLUSTER: Final = ("/v1/members", "/v1/leader")
-"""What every role can read, and a policy must therefore allow."""
-_STATUS: Final = ("/v1", "/v1/", "/v1/isleader", "/v1/pause")
-"""What else every role can read."""
+_REQUIRED_PATHS: Final = ("/v1/members", "/v1/leader")
+"""The paths that every role can read, and that a policy must therefore allow."""
+_STATUS_PATHS: Final = ("/v1", "/v1/", "/v1/isleader", "/v1/pause")
+"""Further paths that every role can read. A policy need not allow them."""
 
 
 class PolicyRoles(NamedTuple):
@@ -75,30 +78,31 @@ def roles_for(policy: AclPolicy) -> PolicyRoles:
     if policy.problem:
         return PolicyRoles(policy, problem=policy.problem)
     ranks = {jobs: _rank(policy, jobs) for jobs in _job_patterns(policy)}
-    changes = [ImportChange(ChangeKind.LEFT_OUT, text) for text in (*_unused(policy, ranks), *_lost(policy, ranks))]
-    if max(ranks.values()) == _NONE:
+    losses = (*_describe_unused_rules(policy, ranks), *_describe_lost_rights(policy, ranks))
+    changes = [ImportChange(ChangeKind.LEFT_OUT, text) for text in losses]
+    if max(ranks.values()) == _NO_RANK:
         problem = "every role allows more than this policy: add read on a job and on its executions"
         return PolicyRoles(policy, changes=changes, problem=problem)
-    if hidden := [path for path in _CLUSTER if not policy.allows("read", path)]:
+    if hidden := [path for path in _REQUIRED_PATHS if not policy.allows("read", path)]:
         problem = f"every role shows the members and the leader: add read on {' and '.join(hidden)}"
         return PolicyRoles(policy, changes=changes, problem=problem)
     name = name_for(policy.name)
     if name in BUILT_IN:
         name = f"acl-{name}"
     if name != policy.name:
-        why = "is the name of a built-in role" if name_for(policy.name) in BUILT_IN else "is no valid name here"
-        changes.insert(0, ImportChange(ChangeKind.NAME, f"{policy.name!r} {why}, so the role is {name}"))
+        reason = "is the name of a built-in role" if name_for(policy.name) in BUILT_IN else "is no valid name here"
+        changes.insert(0, ImportChange(ChangeKind.NAME, f"{policy.name!r} {reason}, so the role is {name}"))
     roles: list[dict[str, Any]] = []
     for rank, level in reversed([*enumerate(_LEVELS)]):
-        reaching = _widest([jobs for jobs in ranks if ranks[jobs] >= rank])
-        if patterns := [jobs for jobs in reaching if ranks[jobs] == rank]:
-            roles.append(_role(name_for(f"{name}-{level}") if roles else name, level, patterns, policy))
+        widest = _widest([jobs for jobs in ranks if ranks[jobs] >= rank])
+        if patterns := [jobs for jobs in widest if ranks[jobs] == rank]:
+            roles.append(_build_role(name_for(f"{name}-{level}") if roles else name, level, patterns, policy))
     return PolicyRoles(policy, roles, changes)
 
 
-def _role(name: str, level: Level, patterns: list[str], policy: AclPolicy) -> dict[str, Any]:
+def _build_role(name: str, level: Level, patterns: list[str], policy: AclPolicy) -> dict[str, Any]:
     role: dict[str, Any] = {"name": name, "level": level.value, "description": role_description(policy)}
-    if patterns != [_ALL] or level is Level.EDITOR:  # or else an editor could change calendars and channels, too
+    if patterns != [_ALL_JOBS] or level is Level.EDITOR:  # or else an editor could change calendars and channels, too
         role["jobs"] = patterns
     if level is Level.VIEWER:
         role["output"] = True  # Dkron's executions contain it
@@ -109,7 +113,7 @@ def _job_patterns(policy: AclPolicy) -> list[str]:
     """Return the patterns that the rules have in place of a job's name."""
     paths = (pattern.split("/") for rule in policy.rules for pattern in rule.patterns)
     named = (re.sub(r"\*+", "*", parts[3]) for parts in paths if len(parts) > 3 and includes(parts[2], "jobs"))
-    return sorted({_ALL, *filter(None, named)})
+    return sorted({_ALL_JOBS, *filter(None, named)})
 
 
 def _widest(patterns: Sequence[str]) -> list[str]:
@@ -117,36 +121,39 @@ def _widest(patterns: Sequence[str]) -> list[str]:
     return [jobs for jobs in patterns if not any(other != jobs and includes(other, jobs) for other in patterns)]
 
 
-def _lacking(policy: AclPolicy, jobs: str) -> _Ability | None:
-    """Return the lowest ability that keeps these jobs from a higher level."""
-    return next((each for each in _ABILITIES if not each.implied and not each.allowed(policy, jobs)), None)
+def _first_missing_ability(policy: AclPolicy, jobs: str) -> _Ability | None:
+    """Return the lowest required action that the policy doesn't allow on the jobs with this pattern."""
+    return next((each for each in _ABILITIES if not each.implied and not each.is_allowed(policy, jobs)), None)
 
 
 def _rank(policy: AclPolicy, jobs: str) -> int:
-    lacking = _lacking(policy, jobs)
-    if lacking is not None:
-        return _LEVELS.index(lacking.level) - 1
-    return _LEVELS.index(Level.ADMIN if jobs == _ALL else Level.EDITOR)
+    missing = _first_missing_ability(policy, jobs)
+    if missing is not None:
+        return _LEVELS.index(missing.level) - 1
+    return _LEVELS.index(Level.ADMIN if jobs == _ALL_JOBS else Level.EDITOR)
 
 
-def _lost(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
-    """Yield what the policy allows and its roles don't, with the rule that would bring it over."""
+def _describe_lost_rights(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
+    """Yield a message on what the policy allows but its roles don't, with the rule that would have to be added."""
     lost: dict[tuple[str, Level], list[str]] = {}
     for ability in _ABILITIES:
         below = [jobs for jobs in ranks if ranks[jobs] < _LEVELS.index(ability.level)]
-        for jobs in _widest([jobs for jobs in below if ability.allowed(policy, jobs)]):
+        for jobs in _widest([jobs for jobs in below if ability.is_allowed(policy, jobs)]):
             lost.setdefault((jobs, ability.level), []).append(ability.text)
     for (jobs, level), texts in lost.items():
-        if lacking := _lacking(policy, jobs):
-            scope = "" if level is Level.ADMIN else " (all jobs)" if jobs == _ALL else f" ({jobs})"
-            way = lacking.ways[0].format(jobs).replace(" ", " on ", 1)
-            yield f"can't {', '.join(texts)}{scope}: the level {level} can also {lacking.text}, which takes {way}"
+        if missing := _first_missing_ability(policy, jobs):
+            scope = " (all jobs)" if jobs == _ALL_JOBS else f" ({jobs})"
+            if level is Level.ADMIN:
+                scope = ""
+            request = missing.requests[0].format(jobs).replace(" ", " on ", 1)
+            yield f"can't {', '.join(texts)}{scope}: the level {level} can also {missing.text}, which takes {request}"
 
 
-def _unused(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
-    """Yield the rules that no role takes anything from."""
-    ways = {way.format(jobs) for ability in _ABILITIES for way in ability.ways for jobs in ranks}
-    requests = [way.split(" ", 1) for way in (*ways, *(f"read {path}" for path in (*_CLUSTER, *_STATUS)))]
+def _describe_unused_rules(policy: AclPolicy, ranks: Mapping[str, int]) -> Iterator[str]:
+    """Yield a message for each rule that has no effect on the roles."""
+    job_requests = {request.format(jobs) for ability in _ABILITIES for request in ability.requests for jobs in ranks}
+    requests = [request.split(" ", 1) for request in job_requests]
+    requests += [["read", path] for path in (*_REQUIRED_PATHS, *_STATUS_PATHS)]
     for rule in policy.rules:
         if "{{" in rule.path:
             yield f"{rule.path} is left out: roles have no templates, so make one for each value"

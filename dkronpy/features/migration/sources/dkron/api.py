@@ -1,4 +1,4 @@
-"""The API of a Dkron, or of another dkronpy cluster."""
+"""Calls the HTTP API of the cluster from which jobs are migrated: a Dkron, or another dkronpy cluster."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.client.values import NotFound, Refused, certificates
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import (
     SWITCHED,
     Dialect,
@@ -28,21 +28,19 @@ if TYPE_CHECKING:
 
     from dkronpy.core.model.job import Job
 
-_TIMEOUT: Final = 5.0
-"""Seconds to wait for an answer."""
-_MOST: Final = 1000
-"""How many executions of a job are read from dkronpy."""
+_TIMEOUT_SECONDS: Final = 5.0
+_MAX_EXECUTIONS: Final = 1000
 
 
 class OldCluster:
-    """Methods raise ClientError, or ValueError for answers that no such cluster gives. Times in ns."""
+    """A connection to the old cluster. Methods raise ClientError, or ValueError for an unexpected response."""
 
-    def __init__(self, url: str, own: Sequence[Job]) -> None:
-        """`own` are jobs of this cluster, by which it is recognised."""
+    def __init__(self, url: str, own_jobs: Sequence[Job]) -> None:
+        """Connect to `url`. The `own_jobs` of this cluster serve to detect a URL that points back to it."""
         if not url:
             raise DumpError(f"the job was not imported from a running Dkron, {WITHOUT_URL}")
-        self._transport = connect(url, certificates(), _TIMEOUT)
-        self._own = own
+        self._transport = connect(url, certificates(), _TIMEOUT_SECONDS)
+        self._own_jobs = own_jobs
         self._headers: Mapping[str, str] = {}
         self.url: Final = self._transport.url
 
@@ -50,14 +48,14 @@ class OldCluster:
         self._transport.close()
 
     @property
-    def second(self) -> int:
-        """The whole second in which the cluster gave its last answer, by its own clock."""
+    def second(self) -> TimeNs:
+        """The time of the last response by the old cluster's clock, in whole seconds."""
         date = self._headers.get("Date")
         return (int(parsedate_to_datetime(date).timestamp()) if date else time_ns() // SECOND) * SECOND
 
     def jobs(self) -> dict[str, Json]:
         jobs = {str(job.get("name")): job for job in from_documents(self._get("/v1/jobs") or []).jobs}
-        if any(self._is_same(job, jobs[job.name]) for job in self._own if job.name in jobs):
+        if any(self._is_same(job, jobs[job.name]) for job in self._own_jobs if job.name in jobs):
             raise DumpError(f"{self.url} is this cluster itself: import the job from the URL of the old one")
         return jobs
 
@@ -69,8 +67,8 @@ class OldCluster:
             case _:
                 return ""
 
-    def read_clock(self) -> int:
-        """Return the `second` that it is there now."""
+    def read_clock(self) -> TimeNs:
+        """Return the old cluster's current time, in whole seconds."""
         self._get("/v1/")
         return self.second
 
@@ -78,25 +76,25 @@ class OldCluster:
         return from_documents([self._get(job_path(name))]).jobs[0]
 
     def busy(self) -> set[str] | None:
-        """Return the jobs with runs in flight; None if the cluster doesn't say. Dkron can since 2.1, while all its
-        servers answer."""
+        """Return the jobs with runs in flight, or None if unknown. Dkron needs 2.1 for this, and all its servers up."""
         try:
             return set(executions_in(self._get("/v1/busy")))
         except Refused:
             return None
 
     def paused(self) -> bool:
-        """Whether dkronpy schedules nothing, or Dkron takes no jobs."""
+        """Whether the cluster is paused. A paused dkronpy runs no jobs, and a paused Dkron accepts no job changes."""
         try:
             return bool(self._get("/v1/pause").get("paused"))
         except NotFound:  # before Dkron 4.0.9
             return False
 
-    def runs(self, job: Json, since: int, *, output: bool = False) -> PastRuns:
-        """Return a job's runs. Those whose fire was before `since` may be left out."""
+    def runs(self, job: Json, since: TimeNs, *, output: bool = False) -> PastRuns:
+        """Return a job's runs. Runs that were due before `since` may be left out."""
+        # The limit is in bytes, and a character has up to four.
         query = {"output_size_limit": str(4 * OUTPUT_TAIL if output else 0)}
         if is_ours(job):
-            query |= {"since": rfc3339(max(since, 1)), "limit": str(_MOST), "skipped": "true"}
+            query |= {"since": rfc3339(max(since, 1)), "limit": str(_MAX_EXECUTIONS), "skipped": "true"}
         name = job["name"]
         executions = executions_in({name: self._get(f"{job_path(name)}/executions", **query)})[name]
         more = bool(self._headers.get("X-Next-Cursor")) if is_ours(job) else None
@@ -109,12 +107,12 @@ class OldCluster:
             return
         changed = {**job, "disabled": not active}
         if dialect_of(job) is not Dialect.V1:
+            # Dkron doesn't record when a job was changed, but a repeated cutover request must find that time.
             changed["metadata"] = {**(job.get("metadata") or {}), SWITCHED: rfc3339(self.second)}
         self._transport.request("POST", "/v1/jobs", body=changed)
 
-    def switched(self, job: Json) -> int:
-        """Return when a job was last enabled or disabled; 0 if that is unknown. For Dkron, this is the second before
-        `set_active`."""
+    def switched(self, job: Json) -> TimeNs:
+        """Return when a job was last enabled or disabled, or 0. For Dkron, `set_active` has stored that time."""
         if not is_ours(job):
             return time_in(job.get("metadata") or {}, SWITCHED)
         return next((time_in(change, "at") for change in self._changes(job) if "disabled" in change["changes"]), 0)
@@ -122,14 +120,15 @@ class OldCluster:
     def _changes(self, job: Json) -> list[Json]:
         return self._get(f"{job_path(job['name'])}/changes")
 
-    def _is_same(self, job: Job, there: Json) -> bool:
-        """A cluster that was restored from the same backup has a job of the same age, but not its later revisions."""
-        if not is_ours(there) or time_in(there, "created_at") != job.created:
+    def _is_same(self, job: Job, old_job: Json) -> bool:
+        """Whether a remote job is this cluster's own job."""
+        if not is_ours(old_job) or time_in(old_job, "created_at") != job.created:
             return False
-        return any(time_in(change, "at") == job.since for change in self._changes(there))
+        # A cluster that was restored from this one's backup has the same creation time, but not the later revisions.
+        return any(time_in(change, "at") == job.since for change in self._changes(old_job))
 
     def _get(self, path: str, **query: str) -> Any:
-        answer, self._headers, _ = self._transport.request("GET", path, query=query)
+        body, self._headers, _ = self._transport.request("GET", path, query=query)
         if self._transport.stale_since:
             raise DumpError(f"{self.url} can't reach its store")
-        return answer
+        return body

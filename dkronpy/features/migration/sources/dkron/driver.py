@@ -1,4 +1,4 @@
-"""The driver for Dkron 1 to 4, and for other dkronpy clusters."""
+"""Observes, stops and resumes migrated jobs in Dkron 1 to 4 or in another dkronpy cluster, through its API."""
 
 from __future__ import annotations
 
@@ -17,21 +17,18 @@ from dkronpy.features.migration.sources.dkron.readers import json_in, token_advi
 from dkronpy.features.migration.sources.dkron.runs import past_runs, time_in
 from dkronpy.features.migration.sources.dkron.switch import DkronSwitch
 
-_RECORDED: Final = 2 * SECOND
-"""The time (ns) within which a run that has started is stored."""
-_LATE: Final = 60 * SECOND
-"""How long (ns) after its fire dkronpy starts a run that it has not recorded as waiting, and how long it may have
-taken to save the executions of all jobs in a file."""
+_STORE_LAG_NS: Final = 2 * SECOND
+"""The old cluster stores a run within this time after its start."""
+_MAX_START_DELAY_NS: Final = 60 * SECOND
+"""How late dkronpy may start a run without recording it as waiting. This margin also covers the time that a user needs
+to save the executions of all jobs in a file."""
 
 _Result = TypeVar("_Result", Observation, Switched)
 
 
 class DkronDriver(Driver):
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        def failed(name: str, why: str, _lasting: bool) -> Observation:
-            return Observation(name, problem=why)
-
-        return _by_cluster(subjects, _observe, failed)
+        return _by_cluster(subjects, _observe, lambda name, reason, _: Observation(name, problem=reason))
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         try:
@@ -45,7 +42,7 @@ class DkronDriver(Driver):
                     job = {"name": name, "executor": subject.job.executor, "processors": subject.job.processors}
                     past = past_runs(saved[name], job, now=end)
                     since = max(subject.since, past.since)
-                    until = max(since, end - _LATE, *(each.run.started for each in past.runs))
+                    until = max(since, end - _MAX_START_DELAY_NS, *(each.run.started for each in past.runs))
                     observations.append(Observation(subject.job.name, since, until, past.between(since, until)))
         except ValueError as error:
             expected = 'the answer to GET /v1/jobs/JOB/executions, or several as {"JOB": [execution, …]}'
@@ -53,38 +50,41 @@ class DkronDriver(Driver):
         return observations
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        def failed(name: str, why: str, lasting: bool) -> Switched:
-            return Switched(name, refused=why) if lasting else Switched(name, waiting=why)
+        def on_failure(name: str, reason: str, permanent: bool) -> Switched:
+            return Switched(name, refused=reason) if permanent else Switched(name, waiting=reason)
 
-        return _by_cluster(subjects, lambda cluster, group: DkronSwitch(cluster, group, active=active).check(), failed)
+        return _by_cluster(
+            subjects, lambda cluster, group: DkronSwitch(cluster, group, active=active).check(), on_failure
+        )
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
         return _by_cluster(
             subjects,
             lambda cluster, group: DkronSwitch(cluster, group, active=active).switch(),
-            lambda name, why, _: Switched(name, waiting=why),
+            lambda name, reason, _: Switched(name, waiting=reason),
         )
 
 
 def _by_cluster(
     subjects: Sequence[Subject],
-    ask: Callable[[OldCluster, Sequence[Subject]], list[_Result]],
-    failed: Callable[[str, str, bool], _Result],
+    operation: Callable[[OldCluster, Sequence[Subject]], list[_Result]],
+    on_failure: Callable[[str, str, bool], _Result],
 ) -> list[_Result]:
-    """Ask each cluster about its subjects. `failed` gets a job's name, the reason, and whether it lasts."""
+    """Call `operation` for each cluster. `on_failure` gets a job's name, the reason, and whether it is permanent."""
     results: dict[str, _Result] = {}
     for url in dict.fromkeys(subject.counterpart.place for subject in subjects):
         group = [subject for subject in subjects if subject.counterpart.place == url]
         try:
             with closing(OldCluster(url, [subject.job for subject in group])) as cluster:
-                results |= {result.job: result for result in ask(cluster, group)}
+                results |= {result.job: result for result in operation(cluster, group)}
         except (ClientError, ValueError) as error:
-            results |= {subject.job.name: failed(subject.job.name, *_explained(url, error)) for subject in group}
+            for subject in group:
+                results[subject.job.name] = on_failure(subject.job.name, *_explain_error(url, error))
     return [results[subject.job.name] for subject in subjects]
 
 
-def _explained(url: str, error: Exception) -> tuple[str, bool]:
-    """Return what has gone wrong, and whether it lasts until somebody acts."""
+def _explain_error(url: str, error: Exception) -> tuple[str, bool]:
+    """Return a message for an error, and whether the error is permanent until a user acts."""
     match error:
         case Refused(status=401 | 403):
             return f"{token_advice(url, error)} for the agent that asks it", True
@@ -97,24 +97,26 @@ def _explained(url: str, error: Exception) -> tuple[str, bool]:
 
 
 def _observe(cluster: OldCluster, subjects: Sequence[Subject]) -> list[Observation]:
-    """Read only the executions of jobs that have run. A run that ends meanwhile is busy first, and counted then."""
+    """Return an observation of each job. Executions are only read for the jobs that have run."""
     zone = cluster.timezone()
-    until = cluster.second - _RECORDED
+    until = cluster.second - _STORE_LAG_NS
+    # The order matters: a run that ends between the requests shows in its job's last success or error.
     busy, jobs = cluster.busy(), cluster.jobs()
     observations: list[Observation] = []
     for subject in subjects:
-        name, there = subject.job.name, jobs.get(subject.counterpart.name)
-        if there is None:
+        name, old_job = subject.job.name, jobs.get(subject.counterpart.name)
+        if old_job is None:
             observations.append(Observation(name, subject.since, max(subject.since, until), absent=True))
             continue
-        since, end, runs = max(subject.since, time_in(there, "created_at")), until, ()
-        ended = max(time_in(there, "last_success"), time_in(there, "last_error"))
-        if busy is None or there["name"] in busy or there.get("running") or ended > since:
-            past = cluster.runs(there, since - _LATE, output=True)
+        since, end, runs = max(subject.since, time_in(old_job, "created_at")), until, ()
+        ended = max(time_in(old_job, "last_success"), time_in(old_job, "last_error"))
+        if busy is None or old_job["name"] in busy or old_job.get("running") or ended > since:
+            past = cluster.runs(old_job, since - _MAX_START_DELAY_NS, output=True)
             since, end = max(since, past.since), min([until, *(group - 1 for group in past.waiting)])
             runs = past.between(since, end)
-        named = not is_ours(there) and str(there.get("schedule")).startswith("@")  # Dkron ignores their zones
-        timezone = "" if named else there.get("timezone") or zone
+        # Dkron ignores the job's time zone for named schedules such as @daily.
+        named = not is_ours(old_job) and str(old_job.get("schedule")).startswith("@")
+        timezone = "" if named else old_job.get("timezone") or zone
         observations.append(Observation(name, since, max(since, end), runs, timezone=timezone))
     return observations
 

@@ -1,4 +1,7 @@
-"""Turns the jobs and executions of Dkron and dkronpy into what this server takes."""
+"""Converts jobs and executions that were read from Dkron, or from another dkronpy cluster, for an import.
+
+This module rewrites the values that mean something else in dkronpy than in Dkron. Values that are merely invalid in
+dkronpy are left to `core/planner/dkron_compat.py`, which the API uses, too."""
 
 from __future__ import annotations
 
@@ -20,20 +23,21 @@ from dkronpy.core.planner.dkron_compat import lenient, lenient_schedule
 from dkronpy.core.values.document import written_fields
 from dkronpy.core.values.scalars import as_switch
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
+from dkronpy.core.values.units import TimeNs
+from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import SWITCHED, Dialect, Dump, Json, dialect_of
-from dkronpy.features.migration.importer.mapped import Mapped, SourceFires
+from dkronpy.features.migration.importer.mapped import JobDraft, Mapped, SourceFires
 from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import fires, translated
 
 # ---- Takes the jobs and executions of another dkronpy server as they are.
 
-_JOB: Final = (*(field.name for field in written_fields(Job)), *Counters.__struct_fields__)
-_EXECUTION: Final = ExecutionSpec.__struct_fields__
+_JOB_FIELDS: Final = (*(field.name for field in written_fields(Job)), *Counters.__struct_fields__)
+_EXECUTION_FIELDS: Final = ExecutionSpec.__struct_fields__
 
 
 def is_ours(job: Json) -> bool:
-    """Whether a dkronpy server has shown this job."""
+    """Whether a job's JSON comes from dkronpy rather than Dkron."""
     return "catchup" in job
 
 
@@ -43,39 +47,38 @@ def taken_as_is(job: Json, executions: Iterable[Json]) -> Mapped:
     ended = [run for run in executions if run.get("job_name") == name and run.get("state") in ENDED]
     return Mapped(
         name,
-        _only(_JOB, job),
+        _pick_fields(_JOB_FIELDS, job),
         "dkronpy",
         schedule=job.get("schedule") or "",
-        executions=tuple(_only(_EXECUTION, run) for run in ended),
+        executions=tuple(_pick_fields(_EXECUTION_FIELDS, run) for run in ended),
     )
 
 
-def _only(names: Iterable[str], record: Json) -> Json:
+def _pick_fields(names: Iterable[str], record: Json) -> Json:
     return {name: record[name] for name in names if record.get(name) is not None}
 
 
 # ---- Turns Dkron's jobs and executions into what `/v1/restore` and `/v1/jobs/{job}/executions` accept.
 
-_KEPT: Final = (
+_COPIED_FIELDS: Final = (
     *("displayname", "timezone", "owner", "owner_email", "disabled", "metadata", "retries", "concurrency", "executor"),
     *("executor_config", "ephemeral", "starts_at", "expires_at"),
     *("success_count", "error_count", "last_success", "last_error"),
 )
-"""Keys whose values are copied."""
-_PATTERN: Final = re.compile(r"[\\^$*+?()\[\]{}|]")
+_REGEX_CHAR_PATTERN: Final = re.compile(r"[\\^$*+?()\[\]{}|]")
 """Marks a tag's value as a regular expression. A dot does not: addresses and versions contain dots."""
-_BASE64: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?")
-_OVER: Final = frozenset({"success", "failed", "partially_failed"})
-_SWITCHES: Final = ("shell", "tlsNoVerifyPeer", "tlsInsecureSkipVerify")
+_BASE64_PATTERN: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?")
+_FINAL_STATUSES: Final = frozenset({"success", "failed", "partially_failed"})
+_PERMISSIVE_FLAGS: Final = ("shell", "tlsNoVerifyPeer", "tlsInsecureSkipVerify")
 """The options that allow more if they are true."""
-_KINDS: Final = {"tags": ChangeKind.COUNT, "processors": ChangeKind.PROCESSOR, "schedule": ChangeKind.FIELDS}
-"""The kinds of the changes that `lenient` makes, by field."""
+_CHANGE_KINDS: Final = {"tags": ChangeKind.COUNT, "processors": ChangeKind.PROCESSOR, "schedule": ChangeKind.FIELDS}
+"""The kinds of the changes that `dkron_compat` makes, by field."""
 
 
-def mapped(dump: Dump, *, now: int) -> list[Mapped]:
-    """Return every job with its executions. `now` is in ns."""
+def mapped(dump: Dump, *, now: TimeNs) -> list[Mapped]:
+    """Return every job with its executions."""
     names = frozenset(str(job.get("name")) for job in dump.jobs)
-    taken: dict[str, str] = {}
+    original_names: dict[str, str] = {}
 
     def convert(source: Json) -> Mapped:
         original = str(source.get("name"))
@@ -83,27 +86,27 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
             return taken_as_is(source, dump.executions.get(original, ()))
         name, dialect = name_for(original), dialect_of(source)
         try:
-            if (other := taken.setdefault(name, original)) != original:
+            if (other := original_names.setdefault(name, original)) != original:
                 raise ValueError(
                     f"name: {original!r} and {other!r} would both be named {name!r} here: rename one of them"
                 )
-            document, changes = _job(source, dialect, names, now)
+            draft = _convert_job(source, dialect, names, now)
             executions = executions_of(dump.executions.get(original, ()), original)
-            document["status"] = _status(source, dialect, executions)
-            source_fires = None if document.get("parent_job") else _source_fires(source, document, dialect)
-            schedule = source.get("schedule") or ""
-            return Mapped(name, document, "Dkron", "", schedule, executions, tuple(changes), source_fires=source_fires)
+            draft.document["status"] = _status(source, dialect, executions)
+            if not draft.document.get("parent_job"):
+                draft.source_fires = _source_fires(source, draft.document, dialect)
+            return replace(draft.done(), executions=executions)
         except ValueError as error:
             return Mapped(name, {}, "Dkron", problem=str(error))
 
-    def linked(source: Json) -> Mapped:
+    def with_counterpart(source: Json) -> Mapped:
         job = convert(source)
         if job.problem:
             return job
-        there = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
-        return replace(job, counterpart=there)
+        counterpart = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
+        return replace(job, counterpart=counterpart)
 
-    return [*map(linked, dump.jobs)]
+    return [*map(with_counterpart, dump.jobs)]
 
 
 def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires:
@@ -111,7 +114,7 @@ def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires
     schedule, timezone = source.get("schedule") or "", document.get("timezone") or ""
     starts, expires = (parse_rfc3339(text) if (text := document.get(key)) else 0 for key in ("starts_at", "expires_at"))
 
-    def read(after: int, count: int) -> list[int]:
+    def read(after: TimeNs, count: int) -> list[TimeNs]:
         try:
             times = fires(
                 schedule,
@@ -120,7 +123,7 @@ def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires
                 job=str(source["name"]),
                 after=max(after, starts - 1),
                 count=count,
-                next_fire=(parse_rfc3339(text) or None) if (text := _text(source, "next")) else None,
+                next_fire=(parse_rfc3339(text) or None) if (text := _get_text(source, "next")) else None,
             )
         except ValueError:  # its parent is missing, so Dkron never read the schedule, or it fires after 2262
             return []
@@ -129,127 +132,109 @@ def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires
     return read
 
 
-def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tuple[Json, list[ImportChange]]:
-    """Return a job's document and its changes. Raises ValueError, which names the field."""
-    original = _text(source, "name")
+def _convert_job(source: Json, dialect: Dialect, names: frozenset[str], now: TimeNs) -> JobDraft:
+    """Convert a job of Dkron. `names` are those of all its jobs. Raises ValueError, which names the field."""
+    original = _get_text(source, "name")
     name = name_for(original)
-    changes: list[ImportChange] = []
-    document: Json = {"name": name} | {key: source[key] for key in _KEPT if source.get(key) is not None}
-    if SWITCHED in (metadata := _map(source.get("metadata"), "metadata")):
+    document: Json = {"name": name} | {key: source[key] for key in _COPIED_FIELDS if source.get(key) is not None}
+    draft = JobDraft(name_for(str(source.get("name"))), "Dkron", "", document=document)
+    if SWITCHED in (metadata := _as_mapping(source.get("metadata"), "metadata")):
         document["metadata"] = {key: value for key, value in metadata.items() if key != SWITCHED}
     if name != original:
         document["displayname"] = document.get("displayname") or original
         document["hash_id"] = original
-        changes.append(
-            ImportChange(
-                ChangeKind.NAME,
-                f"{original!r} is not a valid name here: the job is named {name!r} and displayed as before",
-            )
-        )
-    parent, schedule = _text(source, "parent_job"), _text(source, "schedule")
+        text = f"{original!r} is not a valid name here: the job is named {name!r} and displayed as before"
+        draft.note(ChangeKind.NAME, text)
+    parent = _get_text(source, "parent_job")
+    draft.schedule = schedule = _get_text(source, "schedule")
     if parent in names:
         document["parent_job"] = name_for(parent)
     elif parent:
         document["schedule"] = "@manually"
-        changes.append(
-            ImportChange(
-                ChangeKind.PARENT, f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually"
-            )
-        )
+        text = f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually"
+        draft.note(ChangeKind.PARENT, text)
     else:
         try:
-            document["schedule"], changed = translated(
-                schedule, _text(source, "timezone"), dialect, job=original, now=now
-            )
+            timezone = _get_text(source, "timezone")
+            document["schedule"], changes = translated(schedule, timezone, dialect, job=original, now=now)
+            draft.changes += changes
         except ValueError as error:
             if lenient_schedule(schedule, original) is None:
                 raise ValueError(f"schedule: {error}") from error
-            document["schedule"], changed = schedule, list[ImportChange]()  # `lenient` rewrites it
-        changes += changed
+            document["schedule"] = schedule  # `dkron_compat` rewrites it below
     if source.get("executor_config") is not None:
-        document["executor_config"], changed = _config(_texts(source, "executor_config"))
-        changes += changed
-    document["tags"], changed = _tags(_texts(source, "tags"), dialect)
-    changes += changed
+        document["executor_config"] = _convert_config(draft, _get_texts(source, "executor_config"))
+    document["tags"] = _convert_tags(draft, _get_texts(source, "tags"), dialect)
     document["processors"] = {
-        processor: {key: _as_text(value) for key, value in _map(config, processor).items() if key != "reporting_node"}
-        for processor, config in _map(source.get("processors"), "processors").items()
+        processor: {
+            key: _as_text(value) for key, value in _as_mapping(config, processor).items() if key != "reporting_node"
+        }
+        for processor, config in _as_mapping(source.get("processors"), "processors").items()
     }
-    document, notes = lenient(document, stored=True)
-    changes += [
-        ImportChange(_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
-        for field, note in (*notes, *_failing(document))
-    ]
-    changes += [
-        ImportChange(ChangeKind.PROCESSOR, f"{field}: {problem}") for field, problem in check(document["processors"])
-    ]
-    if source.get("executor") == "http" and not _texts(source, "executor_config").get("expectCode"):
-        changes.append(
-            ImportChange(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
-        )
-    return document, changes
+    draft.document, notes = lenient(document, stored=True)
+    for field, note in (*notes, *_predict_failures(draft.document)):
+        draft.note(_CHANGE_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
+    for field, problem in check(draft.document["processors"]):
+        draft.note(ChangeKind.PROCESSOR, f"{field}: {problem}")
+    if source.get("executor") == "http" and not _get_texts(source, "executor_config").get("expectCode"):
+        draft.note(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
+    return draft
 
 
-def _config(config: Mapping[str, str]) -> tuple[dict[str, str], list[ImportChange]]:
-    """Return the executor's options without the switches that were off in Dkron but would be on here, such as `yes`."""
-    off = [key for key in _SWITCHES if as_switch(config.get(key)) is True and config[key] not in GO_TRUE]
-    text = "executor_config.{}: Dkron read {!r} as false, so it is left out"
-    changes = [ImportChange(ChangeKind.MEANING, text.format(key, config[key])) for key in off]
-    return {key: value for key, value in config.items() if key not in off}, changes
+def _convert_config(draft: JobDraft, config: Mapping[str, str]) -> dict[str, str]:
+    """Return the executor's options without the flags that were off in Dkron but would be on here, such as `yes`."""
+    off = [key for key in _PERMISSIVE_FLAGS if as_switch(config.get(key)) is True and config[key] not in GO_TRUE]
+    for key in off:
+        draft.note(ChangeKind.MEANING, f"executor_config.{key}: Dkron read {config[key]!r} as false, so it is left out")
+    return {key: value for key, value in config.items() if key not in off}
 
 
-def _failing(document: Json) -> list[tuple[str, str]]:
-    """Return why every run of the job will fail, as (field, message). Only knows the executors that all nodes have."""
-    executor = _text(document, "executor")
+def _predict_failures(document: Json) -> list[tuple[str, str]]:
+    """Return why every run of the job will fail, as (field, message). Only built-in executors are checked."""
+    executor = _get_text(document, "executor")
     if executor and executor not in executors.BUILT_IN:
         return []
     readable = cast("Json", options_as_text(document)[0])
     return [*executors.failures(executor, readable.get("executor_config", {}))]
 
 
-def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], list[ImportChange]]:
-    written: dict[str, str] = {}
-    changes: list[ImportChange] = []
+def _convert_tags(draft: JobDraft, tags: Mapping[str, str], dialect: Dialect) -> dict[str, str]:
+    """Return tags that select the same nodes as in Dkron. A value can end with a count of nodes, as in `web:2`."""
+    converted: dict[str, str] = {}
     counted = 0
     for key, value in tags.items():
         text, *rest = value.split(":")
-        written[key] = value
+        converted[key] = value
         if len(rest) == 1 and rest[0].isascii() and rest[0].isdigit() and int(rest[0]):
             counted += 1
         elif len(rest) == 1 and dialect is Dialect.V1 and rest[0] in ("", "0"):
-            written[key] = text
-            changes.append(
-                ImportChange(
-                    ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
-                )
-            )
-        elif rest and dialect is Dialect.V4 and len(rest) > 1:
-            written[key] = text
-            changes.append(
-                ImportChange(
-                    ChangeKind.COUNT, f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
-                )
-            )
-        elif rest and dialect is Dialect.V4:  # `lenient` rewrites invalid counts
+            converted[key] = text
+            draft.note(ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}")
+        elif len(rest) > 1 and dialect is Dialect.V4:  # `a:b:2` is valid here, so `dkron_compat` would keep it
+            converted[key] = text
+            note = f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
+            draft.note(ChangeKind.COUNT, note)
+        elif rest and dialect is Dialect.V4:  # `dkron_compat` rewrites invalid counts
             if selects_none(value):
-                changes.append(ImportChange(ChangeKind.COUNT, f"tag {key}: {value!r} selects no node, as in Dkron"))
+                draft.note(ChangeKind.COUNT, f"tag {key}: {value!r} selects no node, as in Dkron")
         elif rest:
             raise ValueError(f"tags.{key}: {value!r} has an invalid count: write a number from 1")
-        elif dialect is Dialect.V1 and _PATTERN.search(value):
+        elif dialect is Dialect.V1 and _REGEX_CHAR_PATTERN.search(value):
             text = f"tag {key}: {value!r} was a regular expression; here it only matches nodes with exactly this value"
-            changes.append(ImportChange(ChangeKind.PATTERN, text))
+            draft.note(ChangeKind.PATTERN, text)
     if counted > 1 and dialect is Dialect.V1:
         text = "several tags have counts: Dkron applied them to one list of nodes, but here the smallest one applies"
-        changes.append(ImportChange(ChangeKind.COUNT, text))
-    return written, changes
+        draft.note(ChangeKind.COUNT, text)
+    return converted
 
 
 def executions_of(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
     """Return the job's executions. If two have the same group, attempt and node, keep the one that ended last. Dkron's
     list also has executions of jobs whose names only begin with this job's name: skip those."""
     converted: dict[tuple[Any, ...], Json] = {}
-    # Early versions show the output in base64. Later ones show text, but only since 3.1 with an id.
-    encoded = all(_BASE64.fullmatch(str(source.get("output") or "")) for source in sources if "id" not in source)
+    # Early versions send the output in base64, and later ones as text. Only since 3.1 does an `id` reveal which.
+    outputs = (str(source.get("output") or "") for source in sources if "id" not in source)
+    encoded = all(map(_BASE64_PATTERN.fullmatch, outputs))
     for source in sources:
         if source.get("job_name") != job:
             continue
@@ -262,37 +247,45 @@ def executions_of(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
             "success": source.get("success", False),
             "output_base64" if encoded and "id" not in source else "output": source.get("output", ""),
         }
-        if document["attempt"] != 1 and not document["success"] and _ended(document) < _time(document, "started_at"):
+        is_retry = document["attempt"] != 1
+        if is_retry and not document["success"] and _end_time(document) < _get_time(document, "started_at"):
             document["finished_at"] = None  # a running retry still has the end of the attempt before it
         key = (document["group"], document["attempt"], document["node_name"])
-        if key not in converted or _ended(document) >= _ended(converted[key]):
+        if key not in converted or _end_time(document) >= _end_time(converted[key]):
             converted[key] = document
     return tuple(converted.values())
 
 
-def _ended(execution: Json) -> int:
-    """Return when an execution ended (ns); 0 if it has not."""
-    return _time(execution, "finished_at")
+def _end_time(execution: Json) -> TimeNs:
+    """Return when an execution ended; 0 if it has not."""
+    return _get_time(execution, "finished_at")
 
 
-def _time(source: Json, key: str) -> int:
-    return parse_rfc3339(_text(source, key)) if source.get(key) else 0
+def _get_time(source: Json, key: str) -> TimeNs:
+    return parse_rfc3339(_get_text(source, key)) if source.get(key) else 0
 
 
 def _status(source: Json, dialect: Dialect, executions: Sequence[Json]) -> str:
     """Return how the newest run ended, by Dkron's rule, in which each attempt counts. Dkron before 2.0 did not store
     this, so derive it."""
-    over = [execution for execution in executions if _ended(execution)]
-    if dialect is Dialect.V4 or not over:
-        status = _text(source, "status")
+    finished = [execution for execution in executions if _end_time(execution)]
+    if dialect is Dialect.V4 or not finished:
+        status = _get_text(source, "status")
         triggered = source.get("success_count") or source.get("error_count")
-        return status if status in _OVER and triggered else ""
-    newest = max(execution["group"] for execution in over)
-    ends = {bool(execution["success"]) for execution in over if execution["group"] == newest}
-    return "partially_failed" if len(ends) > 1 else "success" if ends == {True} else "failed"
+        return status if status in _FINAL_STATUSES and triggered else ""
+    newest = max(execution["group"] for execution in finished)
+    successes = {bool(execution["success"]) for execution in finished if execution["group"] == newest}
+    return run_status(successes)
 
 
-def _text(source: Json, key: str) -> str:
+def run_status(successes: set[bool]) -> str:
+    """Return Dkron's status for a run, given the `success` values of its executions."""
+    if len(successes) > 1:
+        return "partially_failed"
+    return "success" if all(successes) else "failed"
+
+
+def _get_text(source: Json, key: str) -> str:
     """Return a text; "" if there is none. Raises ValueError for other values."""
     value = source.get(key) or ""
     if not isinstance(value, str):
@@ -300,7 +293,7 @@ def _text(source: Json, key: str) -> str:
     return value
 
 
-def _map(value: object, key: str) -> Mapping[str, Any]:
+def _as_mapping(value: object, key: str) -> Mapping[str, Any]:
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -308,9 +301,9 @@ def _map(value: object, key: str) -> Mapping[str, Any]:
     return value
 
 
-def _texts(source: Json, key: str) -> Mapping[str, str]:
+def _get_texts(source: Json, key: str) -> Mapping[str, str]:
     """Return an object of texts. Other programs write some of them as numbers or booleans. Raises ValueError."""
-    mapping = _map(source.get(key), key)
+    mapping = _as_mapping(source.get(key), key)
     if any(isinstance(value, (dict, list)) for value in mapping.values()):
         raise ValueError(f"{key}: must be an object of strings")
     return {name: _as_text(value) for name, value in mapping.items() if value is not None}

@@ -30,23 +30,23 @@ if TYPE_CHECKING:
 # ---- Reads files of Dkron: the database of version 1, and JSON from its API.
 
 MAX_SIZE: Final = 1 << 30
-"""The largest file of jobs or executions, in bytes. Executions come with their output."""
+"""The limit is high because files of executions include their output."""
 LOCK_WAIT: Final = 10.0
-"""Seconds to wait for a running Dkron, which locks the file for each write."""
-_INDEX: Final = 8
-"""Bytes before each value: Dkron's count of writes."""
+"""A running Dkron locks its file for each write."""
+_VALUE_PREFIX_BYTES: Final = 8
+"""Each value begins with a write counter of this size."""
 
 
 def read_boltdb(path: Path, keyspace: str) -> Dump:
     """Read the database file of Dkron 1.x, which may be running. Raises OSError and DumpError."""
-    data = _locked(path)
+    data = _read_with_lock(path)
     pairs: list[tuple[str, bytes]] = []
     buckets: set[str] = set()
     try:
         for (bucket, *rest), value in bolt.entries(data):
             buckets.add(bucket.decode("utf-8", "replace"))
             if len(rest) == 1 and bucket == keyspace.encode():
-                pairs.append((rest[0].decode(), value[_INDEX:]))
+                pairs.append((rest[0].decode(), value[_VALUE_PREFIX_BYTES:]))
         return from_pairs(pairs, keyspace)
     except (bolt.BoltError, UnicodeDecodeError) as error:
         kind = kind_of_bytes(data[:HEAD], str(path))
@@ -61,30 +61,30 @@ def read_boltdb(path: Path, keyspace: str) -> Dump:
 
 def read_json(path: Path, executions: Path | None) -> Dump:
     """Read a file with a list of jobs, and perhaps one with executions. Raises OSError and DumpError."""
-    jobs = _decoded(path)
-    runs = None if executions is None else _decoded(executions)
+    jobs = _read_json_file(path)
+    runs = None if executions is None else _read_json_file(executions)
     try:
         return from_documents(jobs, runs)
     except DumpError as error:
-        place = executions if executions is not None and str(error).startswith("executions") else path
-        raise DumpError(f"{place}: {error}") from error
+        source = executions if executions is not None and str(error).startswith("executions") else path
+        raise DumpError(f"{source}: {error}") from error
 
 
-def _locked(path: Path) -> bytes:
+def _read_with_lock(path: Path) -> bytes:
     """Return a file's bytes, read while no other program writes it."""
     with path.open("rb") as file:
-        end = time.monotonic() + LOCK_WAIT
+        deadline = time.monotonic() + LOCK_WAIT
         while True:
             try:
                 fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
                 return file.read()
             except BlockingIOError:
-                if time.monotonic() > end:
+                if time.monotonic() > deadline:
                     raise DumpError(f"{path} is locked by another program: stop the Dkron that has it open") from None
                 time.sleep(0.05)
 
 
-def _decoded(path: Path) -> object:
+def _read_json_file(path: Path) -> object:
     """Return the JSON in a file. Raises OSError and DumpError."""
     try:
         with path.open("rb") as file:
@@ -114,7 +114,7 @@ def json_in(data: bytes, path: str = "") -> object:
 # ---- Reads a running Dkron, or another dkronpy server, through its HTTP API.
 
 TIMEOUT = 60.0
-"""Seconds to wait for an answer. Old versions read their whole store for each list."""
+"""The timeout is long because old versions of Dkron read their whole store for each list."""
 TOKENS: Final = "DKRON_SOURCE_TOKENS"
 """The environment variable with the tokens of other clusters: URL=TOKEN, separated by blanks."""
 WITHOUT_URL: Final = (
@@ -122,17 +122,16 @@ WITHOUT_URL: Final = (
 )
 
 
-def connect(url: str, files: Certificates, timeout: float) -> Transport:
-    """Return a connection to another cluster, with the token that the environment has for exactly this URL. `files` are
-    for https. Raises DumpError."""
+def connect(url: str, certificates: Certificates, timeout: float) -> Transport:
+    """Connect to another cluster, with the token that the environment has for exactly this URL. Raises DumpError."""
     tokens: dict[str, str] = {}
     for entry in os.environ.get(TOKENS, "").split():
-        place, _, token = entry.partition("=")
-        if not (token and place.startswith(("http://", "https://"))):
+        source, _, token = entry.partition("=")
+        if not (token and source.startswith(("http://", "https://"))):
             raise DumpError(f"{TOKENS}: write URL=TOKEN, and separate several with blanks")
-        tokens[place.rstrip("/")] = token
+        tokens[source.rstrip("/")] = token
     try:
-        return Transport(url, tokens.get(url.rstrip("/"), ""), timeout, files)
+        return Transport(url, tokens.get(url.rstrip("/"), ""), timeout, certificates)
     except ValueError as error:
         raise DumpError(str(error)) from error
 
@@ -146,10 +145,10 @@ def job_path(name: str) -> str:
     return f"/v1/jobs/{quote(name, safe='')}"
 
 
-def read_server(url: str, files: Certificates, progress: Callable[[int, int], None]) -> Dump:
-    """Read all jobs and executions of the server at `url`, with `files` for https. Calls `progress(jobs read, total)`.
+def read_server(url: str, certificates: Certificates, progress: Callable[[int, int], None]) -> Dump:
+    """Read all jobs and executions of the server at `url`. Calls `progress(jobs read, total)`.
     Raises ClientError and DumpError."""
-    with closing(connect(url, files, TIMEOUT)) as transport:
+    with closing(connect(url, certificates, TIMEOUT)) as transport:
         try:
             jobs: object = transport.request("GET", "/v1/jobs")[0]
         except Refused as error:
@@ -161,7 +160,7 @@ def read_server(url: str, files: Certificates, progress: Callable[[int, int], No
         for number, name in enumerate(names, 1):
             try:
                 path = f"{job_path(name)}/executions"
-                executions[name] = transport.request("GET", path, query={"skipped": "true"})[0]  # Dkron ignores it
+                executions[name] = transport.request("GET", path, query={"skipped": "true"})[0]  # for dkronpy only
             except NotFound:  # the job was deleted meanwhile, or has no executions
                 executions[name] = None
             progress(number, len(names))

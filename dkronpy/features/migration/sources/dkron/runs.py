@@ -1,4 +1,7 @@
-"""What the executions of a Dkron, or of another dkronpy cluster, say about the runs of a job."""
+"""Groups the executions that Dkron or another dkronpy cluster reports into runs, for comparison with this cluster.
+
+An execution is one attempt on one node. The executions of a run share a `group`: the time at which the leader began
+it."""
 
 from __future__ import annotations
 
@@ -11,67 +14,68 @@ from typing import Final
 from dkronpy.core.model.runs.execution import State, Trigger
 from dkronpy.core.options.options import GO_TRUE
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR, TimeNs
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun
 from dkronpy.features.migration.sources.dkron.importer import executions_of
 
-_KEPT: Final = 100
+_MAX_LISTED_EXECUTIONS: Final = 100
 """How many executions of a job Dkron keeps, and dkronpy lists unless it is asked for more."""
-_ORPHANED: Final = 3600 * SECOND
-"""Dkron never ends an execution whose node or leader has died. After this time (ns), one that later runs have overtaken
-counts as such."""
-_EXIT: Final = re.compile(r"exit status (\d{1,3})\n")
+_ORPHAN_AGE_NS: Final = HOUR
+"""Dkron never ends an execution whose node or leader has died. An unfinished execution counts as such an orphan once it
+is this old and a later run exists."""
+_EXIT_STATUS_PATTERN: Final = re.compile(r"exit status (\d{1,3})\n")
 """What Dkron puts before the output of a command that has failed."""
-_SWALLOWING: Final = ("log", "files", "syslog", "fluent")
+_OUTPUT_REPLACING_PROCESSORS: Final = ("log", "files", "syslog", "fluent")
 """Dkron's processors that replace the output, unless they `forward` it."""
 
 
-def time_in(record: Json, key: str) -> int:
-    """Return a time (ns) of a job or an execution; 0 if it has none. Raises ValueError."""
+def time_in(record: Json, key: str) -> TimeNs:
+    """Return a time of a job or an execution; 0 if it has none. Raises ValueError."""
     return parse_rfc3339(str(text)) if (text := record.get(key)) else 0
 
 
 @dataclass(frozen=True)
 class NodeRun:
-    """A run on one node, with all its attempts. `group` is when (ns) the leader started it."""
+    """A run on one node, with the number of its attempts."""
 
-    group: int
+    group: TimeNs
     attempts: int
     run: OldRun
 
 
 @dataclass(frozen=True)
 class PastRuns:
-    """The runs of a job that its schedule or its parents have started, oldest first. Times in ns."""
+    """The runs of a job that its schedule or its parents have started, oldest first."""
 
     runs: tuple[NodeRun, ...]
-    since: int
+    since: TimeNs
     """Runs that started up to this time may be missing."""
-    waiting: tuple[int, ...]
+    waiting: tuple[TimeNs, ...]
     """The groups of the runs that are still to start."""
 
     @property
-    def newest(self) -> int:
+    def newest(self) -> TimeNs:
         """The newest group; 0 if there is none."""
         return self.runs[-1].group if self.runs else 0
 
-    def between(self, since: int, until: int) -> tuple[OldRun, ...]:
+    def between(self, since: TimeNs, until: TimeNs) -> tuple[OldRun, ...]:
         """Return the runs that started in (since, until], in that order."""
         runs = (each.run for each in self.runs if since < each.run.started <= until)
         return tuple(sorted(runs, key=lambda run: run.started))
 
 
-def past_runs(executions: Sequence[Json], job: Json, *, now: int, more: bool | None = None) -> PastRuns:
+def past_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool | None = None) -> PastRuns:
     """Return the runs among a job's executions. `job` needs only its name; `more` is whether there are older
     executions, if that is known. Raises ValueError."""
-    ours = any("state" in execution for execution in executions)
-    records = executions if ours else executions_of(executions, job["name"])
+    is_dkronpy = any("state" in execution for execution in executions)
+    records = executions if is_dkronpy else executions_of(executions, job["name"])
     if not all(isinstance(record.get("group"), int) for record in records):
         raise ValueError(f"an execution of {job['name']!r} has no group")
     records = sorted(records, key=lambda record: (record["group"], record.get("attempt") or 0))
     since = 0
-    if records and (len(executions) >= _KEPT if more is None else more):
+    if records and (len(executions) >= _MAX_LISTED_EXECUTIONS if more is None else more):
+        # The list is truncated, so its oldest run may lack executions.
         oldest = [record for record in records if record["group"] == records[0]["group"]]
         since = max(records[0]["group"], *(time_in(record, "started_at") for record in oldest))
     attempts: dict[tuple[int, str], list[Json]] = {}
@@ -80,14 +84,14 @@ def past_runs(executions: Sequence[Json], job: Json, *, now: int, more: bool | N
             attempts.setdefault((record["group"], record.get("node_name") or ""), []).append(record)
     runs: list[NodeRun] = []
     waiting: list[int] = []
-    for (group, node), tried in attempts.items():
-        first, last = tried[0], tried[-1]
+    for (group, node), run_attempts in attempts.items():
+        first, last = run_attempts[0], run_attempts[-1]
         started, finished = time_in(first, "started_at"), time_in(last, "finished_at")
-        if ours:
+        if is_dkronpy:
             running, result = not State(last["state"]).final, (last.get("exit_code"), last.get("output"))
         else:
-            running = not finished and (group == records[-1]["group"] or now - group < _ORPHANED)
-            result = _result(last, job)
+            running = not finished and (group == records[-1]["group"] or now - group < _ORPHAN_AGE_NS)
+            result = _parse_result(last, job)
         if running and not started:
             waiting.append(group)
         if not started or first.get("attempt") != 1:
@@ -103,21 +107,21 @@ def past_runs(executions: Sequence[Json], job: Json, *, now: int, more: bool | N
             output=None if output is None else str(output)[-OUTPUT_TAIL:],
             running=running,
         )
-        runs.append(NodeRun(group, len(tried), run))
+        runs.append(NodeRun(group, len(run_attempts), run))
     return PastRuns(tuple(runs), since, tuple(waiting))
 
 
-def _result(execution: Json, job: Json) -> tuple[int | None, str | None]:
+def _parse_result(execution: Json, job: Json) -> tuple[int | None, str | None]:
     """Return the exit code and the output of an execution of Dkron, as far as it has kept them."""
     exit_code = 0 if execution["success"] and job.get("executor") == "shell" else None
     processors = job.get("processors") or {}
-    settings = (processors[name] or {} for name in _SWALLOWING if name in processors)
+    settings = (processors[name] or {} for name in _OUTPUT_REPLACING_PROCESSORS if name in processors)
     if any(str(setting.get("forward")) not in GO_TRUE for setting in settings):
         return exit_code, None
     if "output" in execution:
         output = str(execution["output"] or "")
     else:
         output = base64.b64decode(execution["output_base64"] or "").decode(errors="replace")
-    if not execution["success"] and (status := _EXIT.match(output)):
+    if not execution["success"] and (status := _EXIT_STATUS_PATTERN.match(output)):
         return int(status[1]), output[status.end() :]
     return exit_code, output

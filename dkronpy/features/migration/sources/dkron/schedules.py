@@ -1,4 +1,4 @@
-"""Dkron's schedules: when they fire, and how they are written here."""
+"""Translates Dkron's schedules for an import, and computes when Dkron would fire so that users can compare both."""
 
 from __future__ import annotations
 
@@ -6,17 +6,18 @@ import re
 from collections.abc import Iterable, Iterator
 from datetime import date, datetime, timedelta
 from itertools import islice, product
-from typing import Final, NamedTuple
+from typing import Final
 from zoneinfo import ZoneInfo
 
 from dkronpy.core.model.job import Hash
-from dkronpy.core.schedule import ScheduleError, local_zone
-from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, WEEKDAY, Field, expand
+from dkronpy.core.schedule import local_zone
+from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, WEEKDAY, Field
 from dkronpy.core.schedule.hashing import resolve
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import SECOND, format_duration, parse_duration
+from dkronpy.core.values.units import SECOND, TimeNs, format_duration, parse_duration
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Dialect
+from dkronpy.features.migration.sources.cron.times import Values, matches_day
 
 # ---- Computes when Dkron would fire, for comparison with this server.
 #
@@ -33,16 +34,8 @@ NAMED: Final = {
     "@hourly": "0 0 * * * *",
     "@minutely": "0 * * * * *",
 }
-_HORIZON: Final = 5 * 366
-"""Days to search."""
-_ITEM: Final = re.compile(r"(\*|\?|\w+)(?:-(\w+))?(?:/(\d+))?", re.ASCII)
-
-
-class Values(NamedTuple):
-    """A field's values. `star` is whether it has a star that counts for the rule on days."""
-
-    numbers: frozenset[int]
-    star: bool
+_MAX_SEARCH_DAYS: Final = 5 * 366
+_ITEM_PATTERN: Final = re.compile(r"(\*|\?|\w+)(?:-(\w+))?(?:/(\d+))?", re.ASCII)
 
 
 def texts_of(schedule: str, dialect: Dialect, job: str) -> list[str]:
@@ -61,7 +54,7 @@ def values_of(text: str, field: Field, dialect: Dialect) -> Values:
     star = False
     high = 6 if field.high == 7 else field.high
     for item in text.upper().split(","):
-        match = _ITEM.fullmatch(item)
+        match = _ITEM_PATTERN.fullmatch(item)
         if match is None:
             raise ValueError(f"{item!r} is not a valid {field.name}")
         first, last, step_text = match.groups()
@@ -70,8 +63,8 @@ def values_of(text: str, field: Field, dialect: Dialect) -> Values:
             low, top = field.low, high
             star = star or dialect is Dialect.V1 or step == 1
         else:
-            low = _number(first, field)
-            top = _number(last, field) if last else high if step_text else low
+            low = _parse_number(first, field)
+            top = high if step_text and not last else _parse_number(last or first, field)
         if not field.low <= low <= top <= high or not step:
             raise ValueError(f"{item!r} is not a valid {field.name}")
         numbers.update(range(low, top + 1, step))
@@ -79,23 +72,30 @@ def values_of(text: str, field: Field, dialect: Dialect) -> Values:
 
 
 def fires(
-    schedule: str, timezone: str, dialect: Dialect, *, job: str, after: int, count: int, next_fire: int | None = None
-) -> list[int]:
-    """Return the first fires (ns) after `after` by the rules of a Dkron on this machine. Without a time zone, it uses
+    schedule: str,
+    timezone: str,
+    dialect: Dialect,
+    *,
+    job: str,
+    after: TimeNs,
+    count: int,
+    next_fire: TimeNs | None = None,
+) -> list[TimeNs]:
+    """Return the first fires after `after` by the rules of a Dkron on this machine. Without a time zone, it uses
     the machine's. `next_fire` is the next fire that it reported; @every counts from there.
 
     Raises ValueError for a schedule that Dkron rejects."""
-    if dialect is Dialect.V4 and (prefix := re.match(r"(?:CRON_)?TZ=(\S+)\s+", schedule)):
+    if dialect is Dialect.V4 and (prefix := _ZONE_PREFIX_PATTERN.match(schedule)):
         schedule, timezone = schedule[prefix.end() :], prefix[1]
-    zone = _zone(timezone or local_zone())
+    zone = _load_zone(timezone or local_zone())
     if not schedule.startswith("@"):
         texts = texts_of(schedule, dialect, job)
-        return list(islice(_of_fields(texts, dialect, zone, after), count))
+        return list(islice(_iterate_fires(texts, dialect, zone, after), count))
     name, _, rest = schedule.partition(" ")
     if name in NAMED:
         # Dkron 2 and later prefix the schedule with the zone, which has no effect on names.
-        where = _zone(local_zone()) if dialect is Dialect.V4 else zone
-        return list(islice(_of_fields(NAMED[name].split(), dialect, where, after), count))
+        named_zone = _load_zone(local_zone()) if dialect is Dialect.V4 else zone
+        return list(islice(_iterate_fires(NAMED[name].split(), dialect, named_zone, after), count))
     match name:
         case "@every":
             step = max(parse_duration(rest) // SECOND, 1) * SECOND
@@ -110,66 +110,66 @@ def fires(
             raise ValueError(f"Dkron does not know {name}")
 
 
-def _zone(name: str) -> ZoneInfo:
+def _load_zone(name: str) -> ZoneInfo:
     try:
         return ZoneInfo(name)
     except (KeyError, ValueError, OSError) as error:
         raise ValueError(f"there is no time zone {name[:64]!r}") from error
 
 
-def _number(text: str, field: Field) -> int:
+def _parse_number(text: str, field: Field) -> int:
     names = field.names.split()
     if text in names:
         return names.index(text) + field.low
     return int(text)
 
 
-def _of_fields(texts: list[str], dialect: Dialect, zone: ZoneInfo, after: int) -> Iterator[int]:
+def _iterate_fires(texts: list[str], dialect: Dialect, zone: ZoneInfo, after: TimeNs) -> Iterator[TimeNs]:
     seconds, minutes, hours, days, months, weekdays = (
         values_of(text, field, dialect) for text, field in zip(texts, FIELDS, strict=True)
     )
     clock = [sorted(field.numbers) for field in (hours, minutes, seconds)]
-    both = days.star or weekdays.star
     start = datetime.fromtimestamp(after // SECOND, zone).date()
-    for offset in range(_HORIZON):
+    for offset in range(_MAX_SEARCH_DAYS):
         day = start + timedelta(offset)
-        in_month, in_week = day.day in days.numbers, day.isoweekday() % 7 in weekdays.numbers
-        if day.month in months.numbers and (in_month and in_week if both else in_month or in_week):
-            yield from (time * SECOND for time in _on(day, product(*clock), zone) if time * SECOND > after)
+        if matches_day(day, days, months, weekdays):
+            yield from (time * SECOND for time in _fires_on_day(day, product(*clock), zone) if time * SECOND > after)
 
 
-def _on(day: date, clock: Iterable[tuple[int, ...]], zone: ZoneInfo) -> Iterator[int]:
+def _fires_on_day(day: date, clock: Iterable[tuple[int, ...]], zone: ZoneInfo) -> Iterator[int]:
     """Yield when (seconds since the epoch, in order) a day's clock shows these times."""
     midnight = datetime(day.year, day.month, day.day, tzinfo=zone)
     if midnight.utcoffset() == (midnight + timedelta(1)).utcoffset():
         start = int(midnight.timestamp())
         yield from (start + hour * 3600 + minute * 60 + second for hour, minute, second in clock)
         return
-    days: set[int] = set()
+    times: set[int] = set()
     for hour, minute, second in clock:
         for fold in (0, 1):
-            shown = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone, fold=fold)
-            time = int(shown.timestamp())
-            if datetime.fromtimestamp(time, zone) == shown:
-                days.add(time)
-    yield from sorted(days)
+            local = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone, fold=fold)
+            time = int(local.timestamp())
+            if datetime.fromtimestamp(time, zone) == local:
+                times.add(time)
+    yield from sorted(times)
 
 
 # ---- Translates Dkron's schedules into ones that fire at the same times here.
 
-_STARS: Final = ("*", "?")
-_PREFIX: Final = re.compile(r"(?:CRON_)?TZ=\S+\s+")
+_WILDCARD_CHARS: Final = ("*", "?")
+_ZONE_PREFIX_PATTERN: Final = re.compile(r"(?:CRON_)?TZ=(\S+)\s+")
 
 
-def translated(schedule: str, timezone: str, dialect: Dialect, *, job: str, now: int) -> tuple[str, list[ImportChange]]:
+def translated(
+    schedule: str, timezone: str, dialect: Dialect, *, job: str, now: TimeNs
+) -> tuple[str, list[ImportChange]]:
     """Return the translated schedule and its changes. `job` is the name in Dkron. Raises ValueError for a schedule that
     Dkron itself rejects."""
-    prefix = match[0] if dialect is Dialect.V4 and (match := _PREFIX.match(schedule)) else ""
+    prefix = match[0] if dialect is Dialect.V4 and (match := _ZONE_PREFIX_PATTERN.match(schedule)) else ""
     text, changes = schedule[len(prefix) :].strip(), list[ImportChange]()
     if not text.startswith("@"):
         if not timezone and not prefix:
             changes.append(_zone_change())
-        fields = _fields(text, dialect, job, changes)
+        fields = _translate_fields(text, dialect, job, changes)
         return prefix + fields, changes
     name, _, rest = text.partition(" ")
     if name in NAMED:
@@ -179,10 +179,11 @@ def translated(schedule: str, timezone: str, dialect: Dialect, *, job: str, now:
         elif not timezone:
             changes.append(_zone_change())
     elif name == "@every":
-        whole = format_duration(max(parse_duration(rest) // SECOND, 1) * SECOND)
-        if parse_duration(whole) != parse_duration(rest):
-            changes.append(ImportChange(ChangeKind.FIELDS, f"{text} fired every {whole}, so it becomes @every {whole}"))
-            text = f"@every {whole}"
+        rounded = format_duration(max(parse_duration(rest) // SECOND, 1) * SECOND)
+        if parse_duration(rounded) != parse_duration(rest):
+            note = f"{text} fired every {rounded}, so it becomes @every {rounded}"
+            changes.append(ImportChange(ChangeKind.FIELDS, note))
+            text = f"@every {rounded}"
         note = f"{text} counted from the start of Dkron's server; here it counts from 1970, so restarts shift nothing"
         changes.append(ImportChange(ChangeKind.EVERY, note))
     elif name == "@at" and parse_rfc3339(rest.strip()) <= now:
@@ -195,49 +196,40 @@ def _zone_change() -> ImportChange:
     return ImportChange(ChangeKind.ZONE, note)
 
 
-def _fields(text: str, dialect: Dialect, job: str, changes: list[ImportChange]) -> str:
+def _translate_fields(text: str, dialect: Dialect, job: str, changes: list[ImportChange]) -> str:
     resolved = texts_of(text, dialect, job)
-    given = text.split()
-    if len(given) == 5:
-        given.append("*")
+    original = text.split()
+    if len(original) == 5:
+        original.append("*")
         note = f"{text!r} begins with seconds, so it gets six fields; here, five fields begin with minutes"
         changes.append(ImportChange(ChangeKind.FIVE_FIELDS, note))
-    meant = [values_of(old, field, dialect) for old, field in zip(resolved, FIELDS, strict=True)]
-    written = [
-        old if "~" in old or _means(old, field, values) else _listed(values)
-        for old, field, values in zip(given, FIELDS, meant, strict=True)
+    parsed = [values_of(old, field, dialect) for old, field in zip(resolved, FIELDS, strict=True)]
+    # Dkron's `~` stands for a value derived from the job's name, and works the same way here.
+    rewritten = [
+        old if "~" in old or values.is_meant_by(old, field) else values.as_list()
+        for old, field, values in zip(original, FIELDS, parsed, strict=True)
     ]
-    _fix_days(written, given, meant)
-    for old, new, field in zip(given, written, FIELDS, strict=True):
+    _fix_days(rewritten, original, parsed)
+    for old, new, field in zip(original, rewritten, FIELDS, strict=True):
         if old != new:
             changes.append(
                 ImportChange(ChangeKind.FIELDS, f"{field.name} {old!r} becomes {new!r}, which means the same")
             )
-    return " ".join(written)
+    return " ".join(rewritten)
 
 
-def _means(text: str, field: Field, meant: Values) -> bool:
-    try:
-        return expand(text, field).mask == sum(1 << number for number in meant.numbers)
-    except ScheduleError:
-        return False
-
-
-def _listed(values: Values) -> str:
-    return ",".join(map(str, sorted(values.numbers)))
-
-
-def _fix_days(written: list[str], given: list[str], meant: list[Values]) -> None:
-    """Keep the rule on days: whether a day must match both of its fields depends on a star in one of them. Which stars
-    count differs: here those at the start of a field, in Dkron 1 any, in later versions those without a step."""
-    places = (FIELDS.index(DAY_OF_MONTH), FIELDS.index(WEEKDAY))
-    both = any(meant[place].star for place in places)
-    if both == any(written[place][:1] in _STARS for place in places):
+def _fix_days(rewritten: list[str], original: list[str], parsed: list[Values]) -> None:
+    """Rewrite the day of the month and the weekday so that they combine as in Dkron. A day must match both fields if
+    one has a star, else either. dkronpy counts a leading star, Dkron 1 any star, and later versions a star without a
+    step."""
+    indexes = (FIELDS.index(DAY_OF_MONTH), FIELDS.index(WEEKDAY))
+    needs_both = any(parsed[index].star for index in indexes)
+    if needs_both == any(rewritten[index][:1] in _WILDCARD_CHARS for index in indexes):
         return
-    for place in places:
-        if both and meant[place].star:
-            star = next(item for item in given[place].split(",") if item[:1] in _STARS)
-            step = min(int(star.partition("/")[2] or 1), 7 if place == places[1] else 31)
-            written[place] = "*" if step == 1 else f"*/{step},{_listed(meant[place])}"
-        elif not both and written[place][:1] in _STARS:
-            written[place] = _listed(meant[place])
+    for index in indexes:
+        if needs_both and parsed[index].star:
+            star = next(item for item in original[index].split(",") if item[:1] in _WILDCARD_CHARS)
+            step = min(int(star.partition("/")[2] or 1), 7 if index == indexes[1] else 31)
+            rewritten[index] = "*" if step == 1 else f"*/{step},{parsed[index].as_list()}"
+        elif not needs_both and rewritten[index][:1] in _WILDCARD_CHARS:
+            rewritten[index] = parsed[index].as_list()

@@ -22,16 +22,14 @@ from dkronpy.storage.store.contract import StoreAccess
 from dkronpy.util.net.hosts import split_host_port
 
 TIMEOUT: Final = 30.0
-"""Seconds to wait for an answer."""
-_CONNECT: Final = 10.0
-"""Seconds to wait for a connection."""
-_AT_ONCE: Final = 500
-_WHO: Final = "check --username and DKRON_BACKEND_PASSWORD"
+_CONNECT_TIMEOUT_SECONDS: Final = 10.0
+_KEYS_PER_REQUEST: Final = 500
+_CREDENTIALS_HINT: Final = "check --username and DKRON_BACKEND_PASSWORD"
 Pairs = Iterable[tuple[str, bytes]]
 
 
 class Access(NamedTuple):
-    """How to reach a store. `machines` are usually HOST:PORT."""
+    """The settings for reaching Dkron's store. `endpoints` are usually HOST:PORT."""
 
     machines: tuple[str, ...]
     user: str
@@ -40,11 +38,11 @@ class Access(NamedTuple):
 
 
 def read_store(name: str, access: Access) -> Dump:
-    """Read Dkron's records from a store. `name` is one of `KINDS`. Raises DumpError and ClientError."""
+    """Read Dkron's records from a store. `name` is one of `STORE_READERS`. Raises DumpError and ClientError."""
     kind = KINDS[name]
     if len(access.machines) > 1 and not kind.several:
         raise DumpError(f"{name}: name only one machine, the one that Dkron used")
-    failures = tuple(getattr(_package(name, module), error) for module, error in kind.errors)
+    failures = tuple(getattr(_import_optional(name, module), error) for module, error in kind.errors)
     expected: tuple[type[Exception], ...] = (*failures, msgspec.MsgspecError, ValueError)
     try:
         return from_pairs(kind.read(access), access.keyspace)
@@ -52,11 +50,11 @@ def read_store(name: str, access: Access) -> Dump:
         raise
     except expected as error:
         place = f"{access.keyspace!r} in {name} at {', '.join(access.machines)}"
-        who = f" ({_WHO})" if isinstance(error, failures) else ""
-        raise DumpError(f"can't read {place}: {error}{who}") from error
+        hint = f" ({_CREDENTIALS_HINT})" if isinstance(error, failures) else ""
+        raise DumpError(f"can't read {place}: {error}{hint}") from error
 
 
-def _package(kind: str, module: str) -> Any:
+def _import_optional(kind: str, module: str) -> Any:
     """Import a module that a kind of store needs."""
     try:
         return import_module(module)
@@ -64,18 +62,18 @@ def _package(kind: str, module: str) -> Any:
         raise DumpError(f"{kind} needs a missing package ({error}): pip install 'dkronpy[{kind}]'") from error
 
 
-def _etcd(access: Access) -> Pairs:
-    """etcd 3 holds plain values."""
-    make = _package("etcd", "dkronpy.storage.store.etcd.store").EtcdStore
+def _read_etcd(access: Access) -> Pairs:
+    """Read the keys from etcd 3, which holds plain values."""
+    store_class = _import_optional("etcd", "dkronpy.storage.store.etcd.store").EtcdStore
 
     async def read() -> list[tuple[str, bytes]]:
-        store = make(StoreAccess(access.machines, user=access.user, password=access.password, timeout=TIMEOUT))
+        store = store_class(StoreAccess(access.machines, user=access.user, password=access.password, timeout=TIMEOUT))
         await store.open()
         try:
             pairs: list[tuple[str, bytes]] = []
             after, more = "", True
             while more:
-                page = await store.list(f"{access.keyspace}/", after=after, limit=_AT_ONCE)
+                page = await store.list(f"{access.keyspace}/", after=after, limit=_KEYS_PER_REQUEST)
                 pairs += [(entry.key, entry.value) for entry in page.entries]
                 after, more = page.entries[-1].key if page.entries else after, page.more
             return pairs
@@ -85,38 +83,39 @@ def _etcd(access: Access) -> Pairs:
     return asyncio.run(read())
 
 
-def _etcd2(access: Access) -> Pairs:
-    """etcd 2, or etcd 3 with --enable-v2, holds plain values in nested directories."""
+def _read_etcd2(access: Access) -> Pairs:
+    """Read the keys from etcd 2, or etcd 3 with --enable-v2, which holds plain values in nested directories."""
     if access.password and not access.user:
         raise DumpError("etcd2: DKRON_BACKEND_PASSWORD needs a user: add --username")
     basic = base64.b64encode(f"{access.user}:{access.password}".encode()).decode()
-    who = {"Authorization": f"Basic {basic}"} if access.user else {}
-    answer = _asked(access, f"/v2/keys/{quote(access.keyspace)}", {"recursive": "true", "quorum": "true"}, who)
-    waiting = [answer["node"]]
-    while waiting:
-        node = waiting.pop()
-        waiting += node.get("nodes") or ()
+    headers = {"Authorization": f"Basic {basic}"} if access.user else {}
+    response = _http_get(access, f"/v2/keys/{quote(access.keyspace)}", {"recursive": "true", "quorum": "true"}, headers)
+    pending = [response["node"]]
+    while pending:
+        node = pending.pop()
+        pending += node.get("nodes") or ()
         if "value" in node:
             yield node["key"], node["value"].encode()
 
 
-def _consul(access: Access) -> Pairs:
-    """Consul holds plain values, which its API encodes in base64. The password is its token."""
+def _read_consul(access: Access) -> Pairs:
+    """Read the keys from Consul, whose API encodes values in base64. The password serves as its token."""
     if access.user:
         raise DumpError(
             "consul: it has tokens, not users: put the token in DKRON_BACKEND_PASSWORD and remove --username"
         )
-    who = {"X-Consul-Token": access.password} if access.password else {}
-    for entry in _asked(access, f"/v1/kv/{quote(access.keyspace)}/", {"recurse": "true", "consistent": "true"}, who):
+    headers = {"X-Consul-Token": access.password} if access.password else {}
+    query = {"recurse": "true", "consistent": "true"}
+    for entry in _http_get(access, f"/v1/kv/{quote(access.keyspace)}/", query, headers):
         yield entry["Key"], base64.b64decode(entry["Value"] or "")
 
 
-def _asked(access: Access, path: str, query: Mapping[str, str], who: Mapping[str, str]) -> Any:
-    """Return an answer of the first machine's HTTP API. `who` are the headers to sign in with."""
-    machine = access.machines[0]
-    transport = Transport(machine if "://" in machine else f"http://{machine}", "", TIMEOUT)
+def _http_get(access: Access, path: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Any:
+    """Send a GET request to the first endpoint, and return the decoded response."""
+    endpoint = access.machines[0]
+    transport = Transport(endpoint if "://" in endpoint else f"http://{endpoint}", "", TIMEOUT)
     try:
-        return transport.request("GET", path, query=query, headers=who)[0]
+        return transport.request("GET", path, query=query, headers=headers)[0]
     except NotFound as error:
         raise DumpError(
             f"there is nothing under {access.keyspace!r}: use --keyspace if Dkron used another keyspace"
@@ -124,61 +123,61 @@ def _asked(access: Access, path: str, query: Mapping[str, str], who: Mapping[str
     except Refused as error:
         if error.status not in (401, 403):
             raise
-        raise DumpError(f"{machine} denies access to {access.keyspace!r}: {error} ({_WHO})") from error
+        raise DumpError(f"{endpoint} denies access to {access.keyspace!r}: {error} ({_CREDENTIALS_HINT})") from error
     finally:
         transport.close()
 
 
-class _Pair(msgspec.Struct):
+class _RedisValue(msgspec.Struct):
     """A value that libkv wrote to Redis."""
 
     Key: str
     Value: bytes | None = None
 
 
-def _redis(access: Access) -> Pairs:
-    """Redis holds JSON with the key and the value in base64."""
+def _read_redis(access: Access) -> Pairs:
+    """Read the keys from Redis, where each value is JSON with the content in base64."""
     try:
         host, port = split_host_port(access.machines[0], 6379)
     except ValueError as error:
         raise DumpError(f"redis: {error}") from None
-    client = _package("redis", "redis").Redis(
+    client = _import_optional("redis", "redis").Redis(
         host,
         port,
         username=access.user or None,
         password=access.password or None,
         socket_timeout=TIMEOUT,
-        socket_connect_timeout=_CONNECT,
+        socket_connect_timeout=_CONNECT_TIMEOUT_SECONDS,
     )
     pattern = re.sub(r"([*?\[\]\\])", r"\\\1", access.keyspace) + "/*"
     try:
-        keys = sorted(set(client.scan_iter(match=pattern, count=_AT_ONCE)))
-        for start in range(0, len(keys), _AT_ONCE):
-            part = keys[start : start + _AT_ONCE]
+        keys = sorted(set(client.scan_iter(match=pattern, count=_KEYS_PER_REQUEST)))
+        for start in range(0, len(keys), _KEYS_PER_REQUEST):
+            part = keys[start : start + _KEYS_PER_REQUEST]
             for key, value in zip(part, client.mget(part), strict=True):
                 if value is not None:  # deleted meanwhile
-                    yield key.decode(), msgspec.json.decode(value, type=_Pair).Value or b""
+                    yield key.decode(), msgspec.json.decode(value, type=_RedisValue).Value or b""
     finally:
         client.close()
 
 
-def _zookeeper(access: Access) -> Pairs:
-    """ZooKeeper has a node for each part of a key, and holds plain values."""
-    missing = _package("zookeeper", "kazoo.exceptions").NoNodeError
-    client = _package("zookeeper", "kazoo.client").KazooClient(
+def _read_zookeeper(access: Access) -> Pairs:
+    """Read the keys from ZooKeeper, which has a node for each part of a key."""
+    missing = _import_optional("zookeeper", "kazoo.exceptions").NoNodeError
+    client = _import_optional("zookeeper", "kazoo.client").KazooClient(
         ",".join(access.machines),
         timeout=TIMEOUT,
         read_only=True,
         auth_data=[("digest", f"{access.user}:{access.password}")] if access.user else None,
     )
     try:
-        client.start(timeout=_CONNECT)
-        waiting = [f"/{access.keyspace}"]
-        while waiting:
-            path = waiting.pop()
+        client.start(timeout=_CONNECT_TIMEOUT_SECONDS)
+        pending = [f"/{access.keyspace}"]
+        while pending:
+            path = pending.pop()
             try:
                 value, _ = client.get(path)
-                waiting += [f"{path}/{child}" for child in client.get_children(path)]
+                pending += [f"{path}/{child}" for child in client.get_children(path)]
             except missing:  # deleted meanwhile
                 continue
             yield path, value
@@ -187,23 +186,21 @@ def _zookeeper(access: Access) -> Pairs:
         client.close()
 
 
-def _dynamodb(access: Access) -> Pairs:
-    """DynamoDB has a table named like the keyspace, with values in base64. The machine is its URL or a region."""
-    place = access.machines[0]
-    is_url = ":" in place
-    client = (
-        _package("dynamodb", "botocore.session")
-        .get_session()
-        .create_client(
-            "dynamodb",
-            endpoint_url=(place if "://" in place else f"http://{place}") if is_url else None,
-            region_name=place if not is_url else "us-east-1",
-            aws_access_key_id=access.user or None,
-            aws_secret_access_key=access.password or None,
-            config=_package("dynamodb", "botocore.config").Config(
-                connect_timeout=_CONNECT, read_timeout=TIMEOUT, retries={"total_max_attempts": 3}
-            ),
-        )
+def _read_dynamodb(access: Access) -> Pairs:
+    """Read the keys from the DynamoDB table that is named like the keyspace. The endpoint is a URL or a region."""
+    endpoint = access.machines[0]
+    is_url = ":" in endpoint
+    url = endpoint if "://" in endpoint else f"http://{endpoint}"
+    session = _import_optional("dynamodb", "botocore.session").get_session()
+    client = session.create_client(
+        "dynamodb",
+        endpoint_url=url if is_url else None,
+        region_name="us-east-1" if is_url else endpoint,
+        aws_access_key_id=access.user or None,
+        aws_secret_access_key=access.password or None,
+        config=_import_optional("dynamodb", "botocore.config").Config(
+            connect_timeout=_CONNECT_TIMEOUT_SECONDS, read_timeout=TIMEOUT, retries={"total_max_attempts": 3}
+        ),
     )
     try:
         for page in client.get_paginator("scan").paginate(TableName=access.keyspace, ConsistentRead=True):
@@ -217,8 +214,8 @@ def _dynamodb(access: Access) -> Pairs:
         client.close()
 
 
-class _Kind(NamedTuple):
-    """The reader for a kind of store, its library's errors (module, name), and whether it may have several machines."""
+class _DkronStoreReader(NamedTuple):
+    """The reader for a kind of store, its library's errors (module, name), and whether it takes several endpoints."""
 
     read: Callable[[Access], Pairs]
     errors: tuple[tuple[str, str], ...] = ()
@@ -226,14 +223,16 @@ class _Kind(NamedTuple):
 
 
 KINDS: Final = {
-    "etcd": _Kind(_etcd, (("dkronpy.storage.store.contract", "StoreError"),), several=True),
-    "etcd2": _Kind(_etcd2),
-    "consul": _Kind(_consul),
-    "zookeeper": _Kind(
-        _zookeeper,
+    "etcd": _DkronStoreReader(_read_etcd, (("dkronpy.storage.store.contract", "StoreError"),), several=True),
+    "etcd2": _DkronStoreReader(_read_etcd2),
+    "consul": _DkronStoreReader(_read_consul),
+    "zookeeper": _DkronStoreReader(
+        _read_zookeeper,
         (("kazoo.exceptions", "KazooException"), ("kazoo.handlers.threading", "KazooTimeoutError")),
         several=True,
     ),
-    "redis": _Kind(_redis, (("redis.exceptions", "RedisError"),)),
-    "dynamodb": _Kind(_dynamodb, (("botocore.exceptions", "BotoCoreError"), ("botocore.exceptions", "ClientError"))),
+    "redis": _DkronStoreReader(_read_redis, (("redis.exceptions", "RedisError"),)),
+    "dynamodb": _DkronStoreReader(
+        _read_dynamodb, (("botocore.exceptions", "BotoCoreError"), ("botocore.exceptions", "ClientError"))
+    ),
 }

@@ -1,1 +1,1 @@
-"""Imports and watches the jobs of dsari."""
+"""Imports the jobs and past runs of the scheduler dsari, and observes its runs for comparison."""

@@ -1,7 +1,7 @@
-"""Watches the jobs of a dsari.
+"""Reads the runs of migrated jobs from the database of the scheduler dsari, for comparison with this cluster.
 
-They are not switched from here. dsari has no switch for one job, and when it reloads its configuration, it drops the
-waiting runs and triggers of all others."""
+Users must stop and resume the jobs manually. dsari can't disable a single job, and reloading its configuration drops
+the waiting runs and triggers of all other jobs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.schedule import local_zone
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.dsari.config import parse
 from dkronpy.features.dsari.config_files import read
 from dkronpy.features.dsari.values import InvalidConfig
@@ -26,11 +26,11 @@ from dkronpy.features.migration.sources.dsari.importer import find_place
 from dkronpy.features.migration.sources.dsari.runs import COLUMNS, DsariRun, Runs, read_rows
 from dkronpy.features.migration.sources.dsari.transfer import OutputError, output_tail
 
-_LAG: Final = 10 * SECOND
+_STORE_LAG_NS: Final = 10 * SECOND
 """How long dsari may take to record that a run has started."""
-_IN_FLIGHT: Final = -1
+_IN_FLIGHT_EXIT_CODE: Final = -1
 """Stands in for the exit code of a run that has none yet."""
-_SQLITE: Final = b"SQLite format 3\0"
+_SQLITE_MAGIC: Final = b"SQLite format 3\0"
 
 
 class DsariDriver(Driver):
@@ -38,12 +38,12 @@ class DsariDriver(Driver):
         directories: defaultdict[str, list[Subject]] = defaultdict(list)
         for subject in subjects:
             directories[subject.counterpart.place].append(subject)
-        seen = {one.job: one for place, theirs in directories.items() for one in _observe(Path(place), theirs)}
-        return [seen[subject.job.name] for subject in subjects]
+        by_job = {each.job: each for location, group in directories.items() for each in _observe(Path(location), group)}
+        return [by_job[subject.job.name] for subject in subjects]
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         fix = "name a copy of dsari.sqlite3 from dsari's data directory"
-        if not data.startswith(_SQLITE):
+        if not data.startswith(_SQLITE_MAGIC):
             raise ValueError(f"it is not a database of SQLite: {fix}")
         with tempfile.NamedTemporaryFile() as copy:
             copy.write(data)
@@ -52,10 +52,10 @@ class DsariDriver(Driver):
                 runs = _RecordedRuns(copy.name, subjects, 0)
             except ValueError as error:
                 raise ValueError(f"{str(error).replace(copy.name, 'it')}: {fix}") from error
-        return [runs.observation(one, runs.newest, None) for one in subjects if one.counterpart.name in runs.jobs]
+        return [runs.observation(each, runs.newest, None) for each in subjects if each.counterpart.name in runs.jobs]
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return [Switched(subject.job.name, refused=_steps(subject, active=active)) for subject in subjects]
+        return [Switched(each.job.name, refused=_describe_manual_cutover(each, active=active)) for each in subjects]
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
         return self.check(subjects, active=active)
@@ -64,7 +64,7 @@ class DsariDriver(Driver):
 DRIVER: Final = DsariDriver()
 
 
-def _steps(subject: Subject, *, active: bool) -> str:
+def _describe_manual_cutover(subject: Subject, *, active: bool) -> str:
     command, change = ("give-back", "restore") if active else ("take", "remove")
     job, counterpart = subject.job.name, subject.counterpart
     return (
@@ -76,14 +76,14 @@ def _steps(subject: Subject, *, active: bool) -> str:
 
 def _observe(directory: Path, subjects: Sequence[Subject]) -> list[Observation]:
     """Return what the dsari with this configuration directory did."""
-    until = time.time_ns() - _LAG
+    until = time.time_ns() - _STORE_LAG_NS
     try:
         if not directory.exists():
-            return [Observation(one.job.name, one.since, max(one.since, until), absent=True) for one in subjects]
+            return [Observation(each.job.name, each.since, max(each.since, until), absent=True) for each in subjects]
         merged = read(directory)
         zones = {job.name: job.timezone or local_zone() for job in parse(merged).jobs}
-        place = find_place(directory, merged.values, None, "")
-        recorded = _RecordedRuns(place.database, subjects, min(subject.since for subject in subjects))
+        location = find_place(directory, merged.values, None, "")
+        recorded = _RecordedRuns(location.database, subjects, min(subject.since for subject in subjects))
     except InvalidConfig as error:
         problem = f"dsari's configuration in {directory} can't be used: {error.problems[0]}"
     except (OSError, ValueError) as error:
@@ -91,7 +91,7 @@ def _observe(directory: Path, subjects: Sequence[Subject]) -> list[Observation]:
     else:
         return [
             replace(
-                recorded.observation(subject, until, place.data_dir),
+                recorded.observation(subject, until, location.data_dir),
                 timezone=zones.get(subject.counterpart.name, ""),
                 absent=subject.counterpart.name not in zones,
             )
@@ -101,30 +101,30 @@ def _observe(directory: Path, subjects: Sequence[Subject]) -> list[Observation]:
 
 
 class _RecordedRuns:
-    """The subjects' runs that are in flight or have ended after `since` (ns). Raises ValueError."""
+    """Loads the jobs' runs that are in flight or have ended after `since`. Raises ValueError."""
 
-    def __init__(self, database: str, subjects: Sequence[Subject], since: int) -> None:
-        # Runs in flight come first: one that ends in between is then in both tables, and not in neither.
+    def __init__(self, database: str, subjects: Sequence[Subject], since: TimeNs) -> None:
+        # Runs in flight are read first. A run that ends in between then appears twice instead of not at all.
         columns = ("job_name", "run_id", "schedule_time", "start_time", "trigger_type")
         in_flight = [
-            (job, run, due, start, start, _IN_FLIGHT, trigger, "", "")
+            (job, run, due, start, start, _IN_FLIGHT_EXIT_CODE, trigger, "", "")
             for job, run, due, start, trigger in read_rows(database, "runs_running", columns)
         ]
         with Runs(chain(in_flight, read_rows(database, "runs", COLUMNS, ended_after=since))) as runs:
             names = {subject.counterpart.name for subject in subjects} & runs.jobs.keys()
             self.jobs = {name: {run.id: run for run in runs.of(name)}.values() for name in names}
-            """By their names in dsari. Of two records of a run, the one with its end comes last and is kept."""
+            """The runs by dsari's job name. If a run appears twice, the finished record comes last and wins."""
             self.newest = runs.newest
 
-    def observation(self, subject: Subject, until: int, data_dir: Path | None) -> Observation:
+    def observation(self, subject: Subject, until: TimeNs, data_dir: Path | None) -> Observation:
         runs = sorted(self.jobs.get(subject.counterpart.name, ()), key=lambda run: run.started)
         within = (run for run in runs if run.trigger_type == "schedule" and subject.since < run.started <= until)
-        old = tuple(_old_run(run, data_dir) for run in within)
+        old = tuple(_to_old_run(run, data_dir) for run in within)
         return Observation(subject.job.name, subject.since, max(subject.since, until), old)
 
 
-def _old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
-    if run.exit_code == _IN_FLIGHT:
+def _to_old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
+    if run.exit_code == _IN_FLIGHT_EXIT_CODE:
         return OldRun(run.started, fire=run.fire, running=True)
     return OldRun(
         run.started,
@@ -132,11 +132,11 @@ def _old_run(run: DsariRun, data_dir: Path | None) -> OldRun:
         finished=run.finished,
         success=run.exit_code == 0,
         exit_code=run.exit_code,
-        output=None if data_dir is None else _output(run, data_dir),
+        output=None if data_dir is None else _read_output(run, data_dir),
     )
 
 
-def _output(run: DsariRun, data_dir: Path) -> str | None:
+def _read_output(run: DsariRun, data_dir: Path) -> str | None:
     try:
         tail = output_tail(data_dir, run, 4 * OUTPUT_TAIL)  # a character has up to four bytes
     except OutputError:  # the run is still compared, without its output

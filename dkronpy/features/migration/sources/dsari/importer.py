@@ -1,4 +1,4 @@
-"""Reads a directory of dsari."""
+"""Converts the configuration directory of the scheduler dsari into jobs, and finds its database, for `dkron import`."""
 
 from __future__ import annotations
 
@@ -23,25 +23,25 @@ from dkronpy.features.dsari.jobs import Document, documents
 from dkronpy.features.dsari.values import Problem
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
 from dkronpy.features.migration.importer.dump import Json
-from dkronpy.features.migration.importer.mapped import Mapped
+from dkronpy.features.migration.importer.mapped import JobDraft, Mapped
 from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dsari.runs import RunCount
 from dkronpy.util.net.hosts import join_host_port
 
 # ---- Finds dsari's data directory and database: in its merged configuration, or else where dsari looks.
 
-_DATA_OF: Final = {"/usr/local/etc/dsari": "/usr/local/lib/dsari", "/etc/dsari": "/var/lib/dsari"}
-"""The data directories of configuration directories. Any other one is called `etc`, with `var` beside it."""
-_PAIR: Final = re.compile(r"(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))")
+_DATA_DIRS: Final = {"/usr/local/etc/dsari": "/usr/local/lib/dsari", "/etc/dsari": "/var/lib/dsari"}
+"""Maps dsari's standard configuration directories to their data directories. Otherwise `var` lies beside `etc`."""
+_DSN_SETTING_PATTERN: Final = re.compile(r"(\w+)\s*=\s*(?:'((?:[^'\\]|\\.)*)'|((?:[^\s'\\]|\\.)*))")
 """A setting in libpq's `key=value` form of a DSN."""
-_ONLY_LIBPQ: Final = ("connect_timeout", "keepalives", "tcp_user_timeout")
-"""Beginnings of libpq's settings that another client would send to the server."""
-_ELSEWHERE: Final = ("unix_socket", "read_default_file", "read_default_group")
+_LIBPQ_ONLY_PREFIXES: Final = ("connect_timeout", "keepalives", "tcp_user_timeout")
+"""Prefixes of settings that only libpq understands. Another client would wrongly send them to the server."""
+_UNSUPPORTED_MYSQL_SETTINGS: Final = ("unix_socket", "read_default_file", "read_default_group")
 """Settings of a MySQL connection that a URL can't have."""
 
 
 class Place(NamedTuple):
-    """`database` is the path of an SQLite file, or a URL."""
+    """The location of dsari's outputs and runs. `database` is the path of an SQLite file, or a URL."""
 
     data_dir: Path
     database: str
@@ -53,45 +53,45 @@ def find_place(directory: Path, values: Mapping[str, Any], data_dir: Path | None
     data = data_dir or (Path(values["data_dir"]) if values.get("data_dir") else _default_data(directory))
     if not data.is_dir():
         raise ValueError(f"dsari's data directory {data} does not exist here: use --data-dir")
-    return Place(data, database or _url(values.get("database") or {}, data))
+    return Place(data, database or _database_url(values.get("database") or {}, data))
 
 
 def _default_data(directory: Path) -> Path:
-    for place in (directory.absolute(), default_directory()):
-        if str(place) in _DATA_OF:
-            return Path(_DATA_OF[str(place)])
-        if place.name == "etc" and place.with_name("var").is_dir():
-            return place.with_name("var")
+    for path in (directory.absolute(), default_directory()):
+        if str(path) in _DATA_DIRS:
+            return Path(_DATA_DIRS[str(path)])
+        if path.name == "etc" and path.with_name("var").is_dir():
+            return path.with_name("var")
     return Path("~/.dsari/var").expanduser()
 
 
-def _url(config: Mapping[str, Any], data: Path) -> str:
+def _database_url(config: Mapping[str, Any], data: Path) -> str:
     """Return the database that dsari's key `database` describes."""
     connection = cast("dict[str, Any]", config.get("connection") or {})
     match config.get("type"):
         case "postgresql":
-            return _postgresql(str(config.get("dsn") or ""))
+            return _postgresql_url(str(config.get("dsn") or ""))
         case "mysql":
-            return _mysql(connection)
+            return _mysql_url(connection)
         case "mongodb":
-            return _mongodb(str(config.get("uri") or ""), connection, str(config.get("database") or "dsari"))
+            return _mongodb_url(str(config.get("uri") or ""), connection, str(config.get("database") or "dsari"))
         case _:
             return str(config.get("file") or data / "dsari.sqlite3")
 
 
-def _postgresql(dsn: str) -> str:
+def _postgresql_url(dsn: str) -> str:
     if "://" in dsn:
         return dsn
-    pairs = {key: re.sub(r"\\(.)", r"\1", quoted or plain) for key, quoted, plain in _PAIR.findall(dsn)}
+    pairs = {key: re.sub(r"\\(.)", r"\1", quoted or plain) for key, quoted, plain in _DSN_SETTING_PATTERN.findall(dsn)}
     if address := pairs.pop("hostaddr", ""):
         pairs["host"] = address
     return "postgresql://?" + urlencode(
-        {key: value for key, value in pairs.items() if value and not key.startswith(_ONLY_LIBPQ)}
+        {key: value for key, value in pairs.items() if value and not key.startswith(_LIBPQ_ONLY_PREFIXES)}
     )
 
 
-def _mysql(connection: Mapping[str, Any]) -> str:
-    if key := next(filter(connection.get, _ELSEWHERE), ""):
+def _mysql_url(connection: Mapping[str, Any]) -> str:
+    if key := next(filter(connection.get, _UNSUPPORTED_MYSQL_SETTINGS), ""):
         raise ValueError(f"database.connection.{key}: is not supported: use --database mysql://USER:PASSWORD@HOST/NAME")
     host, port = connection.get("host") or "localhost", connection.get("port") or 3306
     user = quote(str(connection.get("user") or ""), safe="")
@@ -100,8 +100,8 @@ def _mysql(connection: Mapping[str, Any]) -> str:
     return f"mysql://{user}:{password}@{join_host_port(str(host), port)}/{name}"
 
 
-def _mongodb(uri: str, connection: Mapping[str, Any], database: str) -> str:
-    """Return a URI that names the database, which dsari's does not have to."""
+def _mongodb_url(uri: str, connection: Mapping[str, Any], database: str) -> str:
+    """Return a MongoDB URI that includes the database's name, which dsari configures separately."""
     if not uri:
         options = {key: str(value).lower() if value in (True, False) else value for key, value in connection.items()}
         host, port = options.pop("host", None) or "localhost", options.pop("port", None) or 27017
@@ -117,14 +117,14 @@ def _mongodb(uri: str, connection: Mapping[str, Any], database: str) -> str:
 
 # ---- Turns a configuration directory of dsari into jobs, once. The server does not follow later changes.
 
-_ORIGIN: Final = "dsari"
-_KEEP_ALL: Final = dict.fromkeys(Kept.__struct_fields__, "none")
+_ORIGIN_NAME: Final = "dsari"
+_UNLIMITED_RETENTION: Final = dict.fromkeys(Kept.__struct_fields__, "none")
 """The `retention` of a job whose whole history is kept."""
 
 
 class Found(NamedTuple):
-    """The content of a directory. `values` are its merged files, `names` the names here by those in dsari, and `groups`
-    the concurrency groups with their limits."""
+    """A converted directory. `values` are its merged files, `names` maps dsari's job names to the new ones, and
+    `groups` maps concurrency groups to their limits."""
 
     values: Mapping[str, Any]
     jobs: list[Mapped]
@@ -134,22 +134,24 @@ class Found(NamedTuple):
 
 
 def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mapping[str, Any]] = ()) -> Found:
-    """Return the jobs of a directory, with `tags` if given. Those that are among the server's `stored` jobs keep their
-    names. Raises InvalidConfig."""
+    """Return the jobs of a directory, with `tags` if given. Jobs that the server has `stored` already keep their
+    names. Raises DsariConfigError."""
     merged = read(directory)
     config = parse(merged)
     converted = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
     names = {job.original: job.name for job in converted}
-    place = str(directory.absolute())
-    there = {job.name: Counterpart(OldScheduler.DSARI, job.name, place, schedule=job.schedule) for job in config.jobs}
-    jobs = [dataclasses.replace(_mapped(job, tags), counterpart=there[job.original]) for job in converted]
+    path = str(directory.absolute())
+    counterparts = {
+        job.name: Counterpart(OldScheduler.DSARI, job.name, path, schedule=job.schedule) for job in config.jobs
+    }
+    jobs = [dataclasses.replace(_convert_job(job, tags), counterpart=counterparts[job.original]) for job in converted]
     return Found(merged.values, jobs, names, config.groups, config.warnings)
 
 
-def names_of(ran: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
-    """Return the names here of dsari's jobs that have run. Those that are no longer configured get free names."""
+def names_of(names_with_runs: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
+    """Map the names of dsari's jobs with runs to new names. Jobs that are no longer configured get free names."""
     free = Names(taken=configured.values())
-    return {name: configured.get(name) or free.new(name) for name in sorted(ran)}
+    return {name: configured.get(name) or free.new(name) for name in sorted(names_with_runs)}
 
 
 def stored_name(original: str, stored: Mapping[str, Mapping[str, Any]]) -> str:
@@ -162,27 +164,27 @@ def stored_name(original: str, stored: Mapping[str, Mapping[str, Any]]) -> str:
 def with_runs(
     jobs: Iterable[Mapped], runs: Mapping[str, RunCount], names: Mapping[str, str], *, replace: bool
 ) -> list[Mapped]:
-    """Return the jobs, and those that have run but are no longer in the configuration. Their whole history is kept, as
-    in dsari, unless the configuration has a `retention`, or the job exists already and is not to be replaced."""
-    kept = {job.name: _keeping_all(job, replace=replace) for job in jobs}
+    """Return the jobs with their run counts, and add the jobs that have runs but are no longer configured. Each keeps
+    its whole history as in dsari, unless it has a `retention`, or exists already and is not replaced."""
+    by_name = {job.name: _with_unlimited_retention(job, replace=replace) for job in jobs}
     for original, count in runs.items():
         name = names[original]
-        kept[name] = dataclasses.replace(kept.get(name) or _retired(name, original), runs=count.total)
-    return list(kept.values())
+        by_name[name] = dataclasses.replace(by_name.get(name) or _build_retired_job(name, original), runs=count.total)
+    return list(by_name.values())
 
 
-def _keeping_all(job: Mapped, *, replace: bool) -> Mapped:
+def _with_unlimited_retention(job: Mapped, *, replace: bool) -> Mapped:
     configured = job.document.get("retention")
     if configured is None:
         only_new = job.only_new if replace else (*job.only_new, "retention")
-        return dataclasses.replace(job, document={**job.document, "retention": _KEEP_ALL}, only_new=only_new)
+        return dataclasses.replace(job, document={**job.document, "retention": _UNLIMITED_RETENTION}, only_new=only_new)
     if not isinstance(configured, dict):
         return job
-    return dataclasses.replace(job, document={**job.document, "retention": {**_KEEP_ALL, **configured}})
+    return dataclasses.replace(job, document={**job.document, "retention": {**_UNLIMITED_RETENTION, **configured}})
 
 
-def _retired(name: str, original: str) -> Mapped:
-    """Return a disabled job for the runs of one that is no longer in the configuration."""
+def _build_retired_job(name: str, original: str) -> Mapped:
+    """Return a disabled job for the runs of a job that is no longer in the configuration."""
     former = "" if name == original else original
     document: Json = {
         "name": name,
@@ -191,35 +193,34 @@ def _retired(name: str, original: str) -> Mapped:
         "schedule": "@manually",
         "executor": EXTERNAL,
         "disabled": True,
-        "retention": _KEEP_ALL,
+        "retention": _UNLIMITED_RETENTION,
     }
     text = "it is no longer in dsari's configuration: a disabled job without a command keeps its runs"
-    return Mapped(name, document, _ORIGIN, changes=(ImportChange(ChangeKind.RETIRED, text),), only_new=tuple(document))
+    change = ImportChange(ChangeKind.RETIRED, text)
+    return Mapped(name, document, _ORIGIN_NAME, changes=(change,), only_new=tuple(document))
 
 
-def _mapped(job: Document, tags: Mapping[str, str]) -> Mapped:
+def _convert_job(job: Document, tags: Mapping[str, str]) -> Mapped:
     document = {**job.value, "tags": dict(tags)} if tags else job.value
-    changes: list[ImportChange] = []
+    schedule = str(job.value["schedule"])
+    draft = JobDraft(job.name, _ORIGIN_NAME, job.place, schedule, document, only_new=job.only_new)
     if job.name != job.original:
         text = f"{job.original!r} is not a valid name here: the job is named {job.name!r} and displayed as before"
-        changes.append(ImportChange(ChangeKind.NAME, text))
+        draft.note(ChangeKind.NAME, text)
     if not tags:
-        changes.append(
-            ImportChange(
-                ChangeKind.TARGET, "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes"
-            )
-        )
+        text = "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes"
+        draft.note(ChangeKind.TARGET, text)
     if "notify" in job.only_new and (address := job.value.get("owner_email")):
         text = f"MAILTO was only a variable for its commands; here {address} also gets a mail when the job fails"
-        changes.append(ImportChange(ChangeKind.MEANING, f"{text} and when it works again"))
+        draft.note(ChangeKind.MEANING, f"{text} and when it works again")
     if job.translation.reason:
-        changes.append(ImportChange(ChangeKind.FIELDS, job.translation.reason))
-    changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
-    schedule = str(job.value["schedule"])
-    here, there = local_zone(), default_zone().name
-    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or is_same_clock(here, there)):
-        text = f"it has no time zone: dsari used its machine's, and this one has {here}; here it uses the cluster's"
-        changes.append(ImportChange(ChangeKind.ZONE, f"{text}, {there}: to keep its times, set schedule_timezone"))
+        draft.note(ChangeKind.FIELDS, job.translation.reason)
+    draft.changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
+    local = local_zone()
+    default = default_zone().name
+    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or is_same_clock(local, default)):
+        text = f"it has no time zone: dsari used its machine's, and this one has {local}; here it uses the cluster's"
+        draft.note(ChangeKind.ZONE, f"{text}, {default}: to keep its times, set schedule_timezone")
     if note := earlier_weekday(schedule, job.original):
-        changes.append(ImportChange(ChangeKind.MEANING, note))
-    return Mapped(job.name, document, _ORIGIN, job.place, schedule, changes=tuple(changes), only_new=job.only_new)
+        draft.note(ChangeKind.MEANING, note)
+    return draft.done()

@@ -1,4 +1,4 @@
-"""Reads the runs in dsari's database."""
+"""Reads the runs in the database of the scheduler dsari, to import them or to compare them with this cluster's."""
 
 from __future__ import annotations
 
@@ -9,13 +9,12 @@ from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Seque
 from datetime import UTC, datetime, timedelta
 from itertools import product
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Final, NamedTuple, Self
 from zoneinfo import ZoneInfo
 
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.zones import zone
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Reads the tables of dsari from any of its four databases, row by row, without changing or blocking them.
 #
@@ -25,14 +24,14 @@ from dkronpy.core.values.units import SECOND
 Row = tuple[Any, ...]
 """The values of the requested columns. Times are seconds since 1970 or datetimes with a zone."""
 
-_AT_ONCE: Final = 1000
-"""Rows per answer of a database server."""
+_ROWS_PER_FETCH: Final = 1000
 
 
-def read_rows(dsn: str, table: str, columns: Sequence[str], timezone: str = "", ended_after: int = 0) -> Generator[Row]:
+def read_rows(
+    dsn: str, table: str, columns: Sequence[str], timezone: str = "", ended_after: TimeNs = 0
+) -> Generator[Row]:
     """Yield the rows of a table in any order. `dsn` is the path of an SQLite file or the URL of a database. `timezone`
-    is the zone of times without one, if it is not the one that the module describes. Runs that have not
-    `ended_after` a time (ns) may be left out.
+    overrides the zone of local times (see above). Runs that ended before `ended_after` may be left out.
 
     Raises ValueError if the database can't be read or is not dsari's."""
     if timezone:
@@ -42,40 +41,39 @@ def read_rows(dsn: str, table: str, columns: Sequence[str], timezone: str = "", 
     try:
         match scheme:
             case "postgresql" | "postgres":
-                yield from _in_turn(_postgresql(dsn, query, timezone, ended_after))
+                yield from _iterate_sync(_read_postgresql(dsn, query, timezone, ended_after))
             case "mysql" | "mariadb":
-                yield from _in_turn(_mysql(dsn, query, timezone or local_zone(), ended_after))
+                yield from _iterate_sync(_read_mysql(dsn, query, timezone or local_zone(), ended_after))
             case "mongodb" | "mongodb+srv":
-                yield from _mongodb(dsn, table, columns, ended_after)
+                yield from _read_mongodb(dsn, table, columns, ended_after)
             case _:
-                yield from _sqlite(Path(dsn.removeprefix("sqlite:")), query + _newest_rows(table, ended_after))
+                query += _sqlite_recent_filter(table, ended_after)
+                yield from _read_sqlite(Path(dsn.removeprefix("sqlite:")), query)
     except ImportError as error:
         raise ValueError(f"reading {scheme} needs a missing package: {error}") from error
 
 
-def _in_turn(parts: AsyncGenerator[Sequence[Row]]) -> Generator[Row]:
-    """Yield the rows of an asynchronous generator, which only runs while the next ones are needed."""
+def _iterate_sync(batches: AsyncGenerator[Sequence[Row]]) -> Generator[Row]:
+    """Yield the rows of an asynchronous generator, which only runs when the next batch is needed."""
 
-    async def following() -> Sequence[Row]:
-        async for part in parts:
-            return part
-        return ()
+    async def next_batch() -> Sequence[Row]:
+        return await anext(batches, ())
 
     with asyncio.Runner() as runner:
         try:
-            while part := runner.run(following()):
-                yield from part
+            while batch := runner.run(next_batch()):
+                yield from batch
         finally:
-            runner.run(parts.aclose())
+            runner.run(batches.aclose())
 
 
-def _zoned(row: Sequence[Any], where: ZoneInfo) -> Row:
+def _with_zone(row: Sequence[Any], tzinfo: ZoneInfo) -> Row:
     return tuple(
-        value.replace(tzinfo=where) if isinstance(value, datetime) and value.tzinfo is None else value for value in row
+        value.replace(tzinfo=tzinfo) if isinstance(value, datetime) and value.tzinfo is None else value for value in row
     )
 
 
-def _newest_rows(table: str, ended_after: int) -> str:
+def _sqlite_recent_filter(table: str, ended_after: TimeNs) -> str:
     """Return SQLite's condition for runs that have ended lately. dsari has no index, but adds each run when it ends, so
     only the end of the table is read."""
     if not ended_after:
@@ -84,15 +82,15 @@ def _newest_rows(table: str, ended_after: int) -> str:
     return f" WHERE rowid > coalesce(({older}), 0)"
 
 
-def _newest_local(ended_after: int, where: ZoneInfo) -> str:
-    """Return the same for local times, which the clock may have set back since."""
+def _local_recent_filter(ended_after: TimeNs, tzinfo: ZoneInfo) -> str:
+    """Return the condition for recent runs in a database with local times. The margin allows for a clock change."""
     if not ended_after:
         return ""
-    earliest = datetime.fromtimestamp(ended_after // SECOND, where) - timedelta(hours=2)
+    earliest = datetime.fromtimestamp(ended_after // SECOND, tzinfo) - timedelta(hours=2)
     return f" WHERE stop_time > '{earliest:%Y-%m-%d %H:%M:%S}'"
 
 
-def _sqlite(path: Path, query: str) -> Generator[Row]:
+def _read_sqlite(path: Path, query: str) -> Generator[Row]:
     if not path.is_file():
         raise ValueError(
             f"{path} is not a file: name dsari.sqlite3 in dsari's data directory, or the URL of a database"
@@ -108,46 +106,46 @@ def _sqlite(path: Path, query: str) -> Generator[Row]:
         connection.close()
 
 
-async def _postgresql(dsn: str, query: str, timezone: str, ended_after: int) -> AsyncGenerator[Sequence[Row]]:
+async def _read_postgresql(dsn: str, query: str, timezone: str, ended_after: TimeNs) -> AsyncGenerator[Sequence[Row]]:
     import asyncpg
 
     try:
         connection = await asyncpg.connect(dsn)
         try:
-            ((own,),) = await connection.fetch("SHOW TimeZone")
-            where = zone_info(timezone or own)
+            ((server_zone,),) = await connection.fetch("SHOW TimeZone")
+            tzinfo = zone_info(timezone or server_zone)
             await connection.execute("BEGIN READ ONLY")
-            await connection.execute(f"DECLARE found CURSOR FOR {query}{_newest_local(ended_after, where)}")
-            while rows := await connection.fetch(f"FETCH {_AT_ONCE} FROM found"):
-                yield [_zoned(tuple(row), where) for row in rows]
+            await connection.execute(f"DECLARE found CURSOR FOR {query}{_local_recent_filter(ended_after, tzinfo)}")
+            while rows := await connection.fetch(f"FETCH {_ROWS_PER_FETCH} FROM found"):
+                yield [_with_zone(tuple(row), tzinfo) for row in rows]
         finally:
             await connection.close()
     except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError) as error:
         raise ValueError(f"can't read dsari's database in PostgreSQL: {error}") from error
 
 
-async def _mysql(dsn: str, query: str, timezone: str, ended_after: int) -> AsyncGenerator[Sequence[Row]]:
+async def _read_mysql(dsn: str, query: str, timezone: str, ended_after: TimeNs) -> AsyncGenerator[Sequence[Row]]:
     import asyncmy
     from asyncmy import errors
     from asyncmy.cursors import SSCursor
 
     from dkronpy.storage.history.mysql.history import connect_options
 
-    where = zone_info(timezone)
+    tzinfo = zone_info(timezone)
     try:
         connection = await asyncmy.connect(**connect_options(dsn))
         try:
             async with connection.cursor(SSCursor) as cursor:
-                await cursor.execute(query + _newest_local(ended_after, where))
-                while rows := await cursor.fetchmany(_AT_ONCE):
-                    yield [_zoned(row, where) for row in rows]
+                await cursor.execute(query + _local_recent_filter(ended_after, tzinfo))
+                while rows := await cursor.fetchmany(_ROWS_PER_FETCH):
+                    yield [_with_zone(row, tzinfo) for row in rows]
         finally:
             await connection.ensure_closed()
     except (errors.MySQLError, OSError) as error:
         raise ValueError(f"can't read dsari's database in MySQL: {error}") from error
 
 
-def _mongodb(dsn: str, table: str, columns: Sequence[str], ended_after: int) -> Generator[Row]:
+def _read_mongodb(dsn: str, table: str, columns: Sequence[str], ended_after: TimeNs) -> Generator[Row]:
     from pymongo import MongoClient
     from pymongo.errors import PyMongoError
 
@@ -174,36 +172,35 @@ COLUMNS: Final = (
     *("job_name", "run_id", "schedule_time", "start_time", "stop_time"),
     *("exit_code", "trigger_type", "trigger_data", "run_data"),
 )
-"""What `Runs` needs of dsari's table `runs`."""
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_CREATE: Final = """
+_UNIX_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_CREATE_SQL: Final = """
     CREATE TABLE runs (
         job TEXT, id TEXT, fire INTEGER, started INTEGER, finished INTEGER,
         exit_code INTEGER, trigger_type TEXT, trigger_data TEXT, run_data TEXT
     )"""
 # Several runs may be due at the same time. Later imports must give each of them the same number, so those that ended
 # earlier come first.
-_SELECT: Final = """
+_SELECT_SQL: Final = """
     SELECT job, id, max(fire, 1) + row_number() OVER (PARTITION BY fire ORDER BY finished, id) - 1, fire, started,
         finished, exit_code, trigger_type, trigger_data, run_data
     FROM runs WHERE job = ? ORDER BY finished, id"""
 
-_COUNT: Final = """
+_COUNT_SQL: Final = """
     SELECT job, sum(exit_code = 0), sum(exit_code != 0) FROM runs GROUP BY job ORDER BY job"""
 
-Times = tuple[int, int, int]
-"""When a run was due, started and ended (ns)."""
+Times = tuple[TimeNs, TimeNs, TimeNs]
+"""When a run was due, started and ended."""
 
 
 class DsariRun(NamedTuple):
-    """One run. Times are in ns; `group` is `fire`, or some ns more if other runs of the job were due at that time."""
+    """A run of dsari, due at `fire`. `group` is its number in dkronpy: `fire`, increased if runs share that time."""
 
     job: str
     id: str
     group: int
-    fire: int
-    started: int
-    finished: int
+    fire: TimeNs
+    started: TimeNs
+    finished: TimeNs
     exit_code: int
     trigger_type: str
     trigger_data: str
@@ -228,74 +225,75 @@ class Runs:
     def __init__(self, rows: Iterable[Row]) -> None:
         """Read the rows with the `COLUMNS`. Raises ValueError for a time that does not exist in their time zone."""
         self._database = sqlite3.connect("", isolation_level=None)  # a file that is deleted on closing
-        self._database.execute(_CREATE)
+        self._database.execute(_CREATE_SQL)
         self._database.execute("BEGIN")
-        marks = ", ".join("?" * (len(COLUMNS)))
-        self._database.executemany(f"INSERT INTO runs VALUES ({marks})", _records(rows))
+        placeholders = ", ".join("?" * (len(COLUMNS)))
+        self._database.executemany(f"INSERT INTO runs VALUES ({placeholders})", _convert_rows(rows))
         self._database.execute("CREATE INDEX ended ON runs (job, finished, id)")
         self._database.execute("COMMIT")
-        found = self._database.execute(_COUNT)
-        self.jobs: dict[str, RunCount] = {job: RunCount(*counts) for job, *counts in found}
+        cursor = self._database.execute(_COUNT_SQL)
+        self.jobs: dict[str, RunCount] = {job: RunCount(*counts) for job, *counts in cursor}
         """The jobs that have run, by name."""
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
+    def __exit__(self, *_: object) -> None:
         self._database.close()
 
     @property
-    def newest(self) -> int:
-        """When (ns) the last run has ended; 0 if there is none."""
+    def newest(self) -> TimeNs:
+        """When the last run has ended; 0 if there is none."""
         return self._database.execute("SELECT coalesce(max(finished), 0) FROM runs").fetchone()[0]
 
     def of(self, job: str) -> Iterator[DsariRun]:
         """Yield the runs of a job in the order in which they ended."""
-        yield from map(DsariRun._make, self._database.execute(_SELECT, (job,)))
+        yield from map(DsariRun._make, self._database.execute(_SELECT_SQL, (job,)))
 
-    def ended_before(self, job: str, time: int, *, failed: bool) -> int:
-        """Return how many runs with this result ended before a time (ns)."""
+    def ended_before(self, job: str, time: TimeNs, *, failed: bool) -> int:
+        """Return how many runs with this result ended before a time."""
         query = "SELECT count(*) FROM runs WHERE job = ? AND finished < ? AND (exit_code != 0) = ?"
         return self._database.execute(query, (job, time, failed)).fetchone()[0]
 
 
-def _records(rows: Iterable[Row]) -> Iterator[Row]:
-    """Yield the rows as they are stored. Those from hours that the clock has repeated come last."""
+def _convert_rows(rows: Iterable[Row]) -> Iterator[Row]:
+    """Yield the rows with their times converted. Rows from an hour that a clock change repeated come last."""
     repeated: list[Row] = []
+    # Columns 2 to 4 are the three times, and column 6 is the trigger type.
     for row in rows:
         if any(_is_repeated(value) for value in row[2:5]):
             repeated.append(row)
         else:
-            yield _record(row, _times(row[2:5]))
+            yield _build_row(row, _resolve_times(row[2:5]))
     # Of two runs that a schedule started at the same local time, the second one was an hour later.
     before = None
-    for row in sorted(repeated, key=_local):
-        fire = _local(row)[:2]
-        yield _record(row, _times(row[2:5], again=fire == before and row[6] == "schedule"))
+    for row in sorted(repeated, key=_local_sort_key):
+        fire = _local_sort_key(row)[:2]
+        yield _build_row(row, _resolve_times(row[2:5], again=fire == before and row[6] == "schedule"))
         before = fire
 
 
-def _local(row: Row) -> tuple[str, ...]:
+def _local_sort_key(row: Row) -> tuple[str, ...]:
     """Return the job and the local times at which the run was due, started and ended."""
     return (row[0], *(f"{value:%Y-%m-%dT%H:%M:%S.%f}" for value in row[2:5]))
 
 
-def _record(row: Row, times: Times) -> Row:
+def _build_row(row: Row, times: Times) -> Row:
     job, run, *_, code, trigger_type, trigger_data, run_data = row
-    return (job, str(run), *times, code, trigger_type, _json(trigger_data), _json(run_data))
+    return (job, str(run), *times, code, trigger_type, _to_json(trigger_data), _to_json(run_data))
 
 
-def _json(value: Any) -> str:
+def _to_json(value: Any) -> str:
     """Return data as JSON. MongoDB holds the objects themselves, which may contain times."""
     return value if isinstance(value, str) else json.dumps(value, default=str)
 
 
-def _times(values: Row, *, again: bool = False) -> Times:
-    """Return the times of a run. Where the clock has repeated an hour, the run is as short and as punctual as possible;
-    if that leaves a choice, it was in the first of both hours, or in the second with `again`."""
-    readings = [_readings(value) for value in values]
+def _resolve_times(values: Row, *, again: bool = False) -> Times:
+    """Return the times of a run. In a repeated hour, choose the reading with the least time from due to end. If that
+    leaves a choice, take the first of the two hours, or the second with `again`."""
+    readings = [_possible_times(value) for value in values]
     possible = [(due, start, end) for due, start, end in product(*readings) if due <= start <= end]
-    first = (readings[0][0], readings[1][0], readings[2][0])  # the clock was set while it ran
+    first = (readings[0][0], readings[1][0], readings[2][0])  # in case the clock was set back during the run
     return min(possible, key=lambda times: (times[2] - times[0], -times[2] if again else times[2]), default=first)
 
 
@@ -303,18 +301,17 @@ def _is_repeated(value: Any) -> bool:
     return isinstance(value, datetime) and value.replace(fold=1).timestamp() > value.timestamp()
 
 
-def _readings(value: Any) -> list[int]:
-    """Return the times (ns) that a value can mean. Raises ValueError if there are none."""
+def _possible_times(value: Any) -> list[TimeNs]:
+    """Return the times that a value can mean. Raises ValueError if there are none."""
     if not isinstance(value, datetime):
         return [round(float(value) * 1_000_000) * 1000]
     utc = value.astimezone(UTC)
     if utc.astimezone(value.tzinfo).replace(tzinfo=None) != value.replace(tzinfo=None):
         text = f"dsari's database has the time {value:%Y-%m-%d %H:%M:%S}, which does not exist in {value.tzinfo}"
         raise ValueError(f"{text}: use --timezone to name the zone of its times")
-    first = _ns(utc)
-    return [first, _ns(value.replace(fold=1).astimezone(UTC))] if _is_repeated(value) else [first]
+    first = _to_ns(utc)
+    return [first, _to_ns(value.replace(fold=1).astimezone(UTC))] if _is_repeated(value) else [first]
 
 
-def _ns(value: datetime) -> int:
-    since = value - _EPOCH
-    return (since.days * 86_400 + since.seconds) * SECOND + since.microseconds * 1000
+def _to_ns(value: datetime) -> TimeNs:
+    return (value - _UNIX_EPOCH) // timedelta(microseconds=1) * 1000

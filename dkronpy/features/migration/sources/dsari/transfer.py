@@ -1,4 +1,4 @@
-"""Moves dsari's runs into the history."""
+"""Uploads the past runs of the scheduler dsari and their output to the cluster, for `dkron import dsari`."""
 
 from __future__ import annotations
 
@@ -20,64 +20,62 @@ from dkronpy.core.model.requests import MAX_OUTPUT, parse_execution
 from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT, limits
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, format_duration, format_size
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, format_size
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.plan import BYTES_AT_ONCE, RUNS_AT_ONCE, parts
 from dkronpy.features.migration.sources.dsari.runs import DsariRun, Runs
 
-# ---- Reads the outputs of dsari's runs, which may be packed and larger than the memory.
+# ---- Reads the outputs of dsari's runs, which may be compressed and larger than the memory.
 
-_SUFFIXES: Final = ("", ".gz", ".xz")
-"""What can follow `output.txt`. dsari itself packs no outputs, but reads both kinds."""
+_OUTPUT_SUFFIXES: Final = ("", ".gz", ".xz")
+"""The suffixes of `output.txt`. dsari itself compresses no outputs, but reads both formats."""
 
 
 class OutputError(ValueError):
     """An output can't be read. The message names its file."""
 
 
-def output_size(data_dir: Path, run: DsariRun, most: int | None) -> int:
-    """Return the size of a run's output. If that is more than `most`, any larger number will do, which saves unpacking
-    the rest. Raises OutputError."""
-    path = _find(data_dir, run)
-    if not path.endswith(_SUFFIXES[1:]):
+def output_size(data_dir: Path, run: DsariRun, limit: int | None) -> int:
+    """Return the size of a run's output. Decompression stops once the size exceeds `limit`. Raises DsariOutputError."""
+    path = _find_output(data_dir, run)
+    if not path.endswith(_OUTPUT_SUFFIXES[1:]):
         return os.path.getsize(path) if path else 0
     size = 0
-    for piece in output_pieces(data_dir, run):
-        size += len(piece)
-        if most is not None and size > most:
+    for chunk in output_pieces(data_dir, run):
+        size += len(chunk)
+        if limit is not None and size > limit:
             break
     return size
 
 
 def output_pieces(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
-    """Yield a run's output in pieces that fit into a request; nothing if there is none. Raises OutputError."""
-    path = _find(data_dir, run)
+    """Yield a run's output in pieces that fit into a request; nothing if there is none. Raises DsariOutputError."""
+    path = _find_output(data_dir, run)
     if not path:
         return
-    with _reading(path) as file:
-        while piece := file.read(MAX_OUTPUT):
-            yield piece
+    with _open_output(path) as file:
+        while chunk := file.read(MAX_OUTPUT):
+            yield chunk
 
 
 def output_tail(data_dir: Path, run: DsariRun, size: int) -> bytes | None:
-    """Return the last `size` bytes of a run's output; None if there is none. Raises OutputError."""
-    path = _find(data_dir, run)
+    """Return the last `size` bytes of a run's output; None if there is none. Raises DsariOutputError."""
+    path = _find_output(data_dir, run)
     if not path:
         return None
-    with _reading(path) as file:
+    with _open_output(path) as file:
         file.seek(max(file.seek(0, os.SEEK_END) - size, 0))
         return file.read(size)
 
 
-def _find(data_dir: Path, run: DsariRun) -> str:
+def _find_output(data_dir: Path, run: DsariRun) -> str:
     """Return the path of a run's output; "" if there is none."""
     plain = f"{data_dir}/runs/{run.job}/{run.id}/output.txt"
-    return next((plain + suffix for suffix in _SUFFIXES if os.path.isfile(plain + suffix)), "")
+    return next((plain + suffix for suffix in _OUTPUT_SUFFIXES if os.path.isfile(plain + suffix)), "")
 
 
 @contextmanager
-def _reading(path: str) -> Generator[IO[bytes]]:
-    """Raises OutputError."""
+def _open_output(path: str) -> Generator[IO[bytes]]:
     try:
         with _open(path) as file:
             yield file
@@ -107,11 +105,10 @@ def _open_xz(path: str) -> Generator[IO[bytes]]:
 # ---- Turns runs of dsari into executions for `POST /v1/jobs/{job}/executions`, with their whole output.
 
 NODE: Final = "dsari"
-"""The node name of imported runs."""
 
 
 def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
-    """Yield the execution, several times if its output needs more than one request. Raises OutputError."""
+    """Yield the execution, several times if its output needs more than one request. Raises DsariOutputError."""
     converted, _ = execution(run)
     if data_dir is None:
         yield converted
@@ -119,22 +116,22 @@ def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
     digest = hashlib.sha256()
     size = 0
     first = b""
-    for piece in output_pieces(data_dir, run):
-        first = first or piece
-        digest.update(piece)
-        size += len(piece)
+    for chunk in output_pieces(data_dir, run):
+        first = first or chunk
+        digest.update(chunk)
+        size += len(chunk)
     if size == len(first):
-        yield converted | _output(first)
+        yield converted | _output_field(first)
         return
     whole = {"output_size": size, "output_sha256": digest.hexdigest()}
     offset = 0
-    for piece in output_pieces(data_dir, run):
-        yield converted | whole | {"output_offset": offset, "output_base64": base64.b64encode(piece).decode()}
-        offset += len(piece)
+    for chunk in output_pieces(data_dir, run):
+        yield converted | whole | {"output_offset": offset, "output_base64": base64.b64encode(chunk).decode()}
+        offset += len(chunk)
 
 
 def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
-    """Return the execution without its output, and what is left out of it, because the server does not accept it."""
+    """Return the execution without its output, and a message for each field that is dropped because it is invalid."""
     document: Json = {
         "group": run.group,
         "attempt": 1,
@@ -149,7 +146,9 @@ def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     }
     if run.trigger_data == run.run_data == "{}":
         return document, ()
-    document |= _trigger(_data(run.trigger_data)) | _returned(_data(run.run_data))
+    document |= _trigger_fields(_parse_data(run.trigger_data))
+    if "return_data" in (run_data := _parse_data(run.run_data)):
+        document["return_data"] = run_data["return_data"]
     try:
         parse_execution(document, run.job)
     except SpecError as error:
@@ -159,12 +158,12 @@ def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     return document, ()
 
 
-def _data(text: str) -> dict[str, Any]:
+def _parse_data(text: str) -> dict[str, Any]:
     # Python writes NaN and infinite numbers, which JSON does not have.
     return json.loads(text, parse_constant=str)
 
 
-def _trigger(data: dict[str, Any]) -> Json:
+def _trigger_fields(data: dict[str, Any]) -> Json:
     """Return the fields with the content of a trigger file."""
     trigger: Json = {}
     for name in ("type", "description"):
@@ -175,11 +174,7 @@ def _trigger(data: dict[str, Any]) -> Json:
     return trigger | ({"trigger_data": data} if data else {})
 
 
-def _returned(data: dict[str, Any]) -> Json:
-    return {"return_data": data["return_data"]} if "return_data" in data else {}
-
-
-def _output(output: bytes) -> Json:
+def _output_field(output: bytes) -> Json:
     """Return the field for an output that fits into one request."""
     try:
         return {"output": output.decode()} if output else {}
@@ -190,84 +185,85 @@ def _output(output: bytes) -> Json:
 # ---- Finds out what the history here would not keep of dsari's runs, which dsari keeps for ever.
 
 
-class _Limits(NamedTuple):
-    """What the history keeps of a job: ages in ns, sizes in bytes. Without a `failed_count`, `count` applies to failed
-    runs, too."""
+class _ImportRetention(NamedTuple):
+    """A job's retention limits, with sizes in bytes. Without a `failed_count`, `count` includes failed runs."""
 
     count: int
     failed_count: int | None
-    age: int
-    failed_age: int
+    age: DurationNs
+    failed_age: DurationNs
     size: int
     output: int
 
 
 def losses(
-    client: Client, runs: Runs, jobs: Mapping[str, Json], stored: Container[str], data_dir: Path | None, now: int
+    client: Client, runs: Runs, jobs: Mapping[str, Json], stored: Container[str], data_dir: Path | None, now: TimeNs
 ) -> Iterator[tuple[str, str]]:
-    """Yield (job, what its history would not keep). `jobs` are the definitions after the import, by the names in dsari,
-    and `stored` the names here of those that exist before."""
-    here = client.retention()
+    """Yield a job's name and a message for everything that its history would not keep. `jobs` maps dsari's names to the
+    imported definitions, and `stored` has the names of the server's existing jobs."""
+    defaults = client.retention()
     for name, definition in jobs.items():
         job = definition["name"]
-        kept = _limits(definition, here)
+        retention = _effective_retention(definition, defaults)
         others = 0
-        if job in stored and kept.count < MOST_RUNS:
-            newest = client.executions(job, {"output_size_limit": "0"}, limit=kept.count, page=1000)
-            others = sum(found["attempt"] > 0 and found["node_name"] != NODE for found in newest)
-        yield from ((job, text) for text in _deleted(runs, name, kept, others, now))
+        if job in stored and retention.count < MOST_RUNS:
+            newest = client.executions(job, {"output_size_limit": "0"}, limit=retention.count, page=1000)
+            others = sum(each["attempt"] > 0 and each["node_name"] != NODE for each in newest)
+        yield from ((job, text) for text in _describe_deleted_runs(runs, name, retention, others, now))
         if data_dir is not None:
-            yield from ((job, text) for text in _cut(runs, name, kept, data_dir))
+            yield from ((job, text) for text in _describe_lost_output(runs, name, retention, data_dir))
         for run in runs.of(name):
             yield from ((job, f"can't take data of the run {text}") for text in execution(run)[1])
 
 
-def _limits(job: Json, here: Mapping[str, Any]) -> _Limits:
-    """Return what the history keeps of a job. `here` is the server's answer to `GET /v1/retention`."""
-    ages = {name: None if here[name] is None else round(here[name] * SECOND) for name in ("age", "failed_age")}
-    merged: dict[str, int | None] = {**here, **ages, **limits(parse_job(job).retention)}
+def _effective_retention(job: Json, defaults: Mapping[str, Any]) -> _ImportRetention:
+    """Return what the history keeps of a job. `defaults` is the server's response to `GET /v1/retention`."""
+    ages = {name: None if defaults[name] is None else round(defaults[name] * SECOND) for name in ("age", "failed_age")}
+    merged: dict[str, int | None] = {**defaults, **ages, **limits(parse_job(job).retention)}
     age, failed_count = merged["age"] or NO_LIMIT, merged["failed_count"]
-    most = here["max_runs"] or MOST_RUNS
-    return _Limits(
-        count=min(merged["count"] or MOST_RUNS, most),
-        failed_count=None if failed_count is None else min(failed_count, most),
+    max_runs = defaults["max_runs"] or MOST_RUNS
+    return _ImportRetention(
+        count=min(merged["count"] or MOST_RUNS, max_runs),
+        failed_count=None if failed_count is None else min(failed_count, max_runs),
         age=age,
         failed_age=merged["failed_age"] or age,
         size=merged["size"] or NO_LIMIT,
-        output=min(merged["output"] or NO_LIMIT, here["max_output"] or NO_LIMIT),
+        output=min(merged["output"] or NO_LIMIT, defaults["max_output"] or NO_LIMIT),
     )
 
 
-def _deleted(runs: Runs, job: str, kept: _Limits, others: int, now: int) -> Iterator[str]:
+def _describe_deleted_runs(
+    runs: Runs, job: str, retention: _ImportRetention, others: int, now: TimeNs
+) -> Iterator[str]:
     """Say which runs would be deleted. `others` is the number of newer runs from elsewhere."""
     recorded = runs.jobs[job]
-    for age, failed in ((kept.age, False), (kept.failed_age, True)):
+    for age, failed in ((retention.age, False), (retention.failed_age, True)):
         if old := runs.ended_before(job, now - age, failed=failed):
             yield f"deletes {'failed' if failed else 'successful'} runs after {format_duration(age)}: {old}"
-    if (many := recorded.total + others - kept.count) > 0:
-        deleted = min(many, recorded.total if kept.failed_count is None else recorded.succeeded)
-        yield f"keeps the newest {kept.count} runs: deletes {deleted}"
-    if kept.failed_count is not None and recorded.failed > kept.failed_count:
-        yield f"keeps the newest {kept.failed_count} failed runs: deletes {recorded.failed - kept.failed_count}"
+    if (excess := recorded.total + others - retention.count) > 0:
+        deleted = min(excess, recorded.total if retention.failed_count is None else recorded.succeeded)
+        yield f"keeps the newest {retention.count} runs: deletes {deleted}"
+    if retention.failed_count is not None and recorded.failed > retention.failed_count:
+        deleted = recorded.failed - retention.failed_count
+        yield f"keeps the newest {retention.failed_count} failed runs: deletes {deleted}"
 
 
-def _cut(runs: Runs, job: str, kept: _Limits, data_dir: Path) -> Iterator[str]:
+def _describe_lost_output(runs: Runs, job: str, retention: _ImportRetention, data_dir: Path) -> Iterator[str]:
     """Say which outputs would be cut or deleted. Reads them only if their size is limited."""
-    if kept.size == kept.output == NO_LIMIT:
+    if retention.size == retention.output == NO_LIMIT:
         return
-    sizes = [output_size(data_dir, run, kept.output) for run in runs.of(job)]
-    if long := sum(size > kept.output for size in sizes):
-        yield f"keeps the last {format_size(kept.output)} of an output: cuts {long}"
-    if (total := sum(min(size, kept.output) for size in sizes)) > kept.size:
-        yield f"keeps {format_size(kept.size)} of output: deletes the oldest runs, which have {format_size(total)}"
+    sizes = [output_size(data_dir, run, retention.output) for run in runs.of(job)]
+    if long := sum(size > retention.output for size in sizes):
+        yield f"keeps the last {format_size(retention.output)} of an output: cuts {long}"
+    if (total := sum(min(size, retention.output) for size in sizes)) > retention.size:
+        yield f"keeps {format_size(retention.size)} of output: deletes the oldest runs, which have {format_size(total)}"
 
 
 # ---- Takes over the runs of dsari: sends them to a job's history, and checks that they have arrived.
 
 
 class Transfer(NamedTuple):
-    """How many of a job's runs were not there before, how many are not there afterwards, and the outputs that could not
-    be read."""
+    """The numbers of runs that were added and that failed to arrive, and a message for each unreadable output."""
 
     new: int
     missing: int
@@ -275,13 +271,13 @@ class Transfer(NamedTuple):
 
 
 def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path | None) -> Transfer:
-    """Add the runs, which must come in the order in which they ended, to a job, except those that are there already."""
+    """Upload the runs that a job's history lacks. `runs` must be ordered by their end."""
     unreadable: list[str] = []
     sent: set[int] = set()
-    there = _there(client, job)
+    imported = _fetch_imported(client, job)
 
-    def sending() -> Iterator[Json]:
-        for run in _left(runs, there):
+    def uploads() -> Iterator[Json]:
+        for run in _runs_to_send(runs, imported):
             sent.add(run.group)
             try:
                 yield from executions(run, data_dir)
@@ -289,26 +285,26 @@ def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path 
                 unreadable.append(str(error))
                 yield execution(run)[0]
 
-    for part in parts(sending()):
+    for part in parts(uploads()):
         client.add_executions(job, part, count=True)
-    missing = sent - _there(client, job).keys() if sent else sent
-    return Transfer(len(sent - there.keys()), len(missing), unreadable)
+    missing = sent - _fetch_imported(client, job).keys() if sent else sent
+    return Transfer(len(sent - imported.keys()), len(missing), unreadable)
 
 
-def _there(client: Client, job: str) -> dict[int, int | None]:
-    """Return the groups of dsari's runs that a job has, with the sizes of their outputs: None for a run from
-    an earlier release, which imported it without its id and much else."""
+def _fetch_imported(client: Client, job: str) -> dict[int, int | None]:
+    """Map the group number of each imported run to its output size. The size is None if an earlier release imported the
+    run incompletely, so that it must be sent again."""
     executions = client.executions(job, {"node": NODE, "output_size_limit": "0"}, page=1000)
     return {run["group"]: run["output_size"] if run["external_id"] else None for run in executions}
 
 
-def _left(runs: Iterable[DsariRun], there: Mapping[int, int | None]) -> Iterator[DsariRun]:
-    """Yield the runs that are not there, and before them as many others as fit into a request: the last request of an
-    interrupted import may not have been carried out completely."""
+def _runs_to_send(runs: Iterable[DsariRun], imported: Mapping[int, int | None]) -> Iterator[DsariRun]:
+    """Yield the runs that the server lacks, and before them one request's worth of runs that it has: the last request
+    of an interrupted import may have been applied only in part."""
     last: deque[tuple[DsariRun, int]] = deque()
     total = 0
     for run in runs:
-        if (size := there.get(run.group)) is None:
+        if (size := imported.get(run.group)) is None:
             yield from (earlier for earlier, _ in last)
             last.clear()
             total = 0

@@ -1,1 +1,1 @@
-"""Imports, watches and switches the timers of systemd."""
+"""Imports systemd timers as jobs, reads their runs from the journal, and stops them when the cluster takes over."""

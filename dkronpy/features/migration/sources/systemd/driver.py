@@ -1,8 +1,8 @@
-"""Watches and switches systemd's timers.
+"""Observes the systemd timers of migrated jobs, and stops or resumes them in a cutover (see `sources/contract.py`).
 
-A timer triggers late, by its accuracy and its random delay. So it is only stopped once it has triggered the fires that
-are its own, and the cut is its last trigger. A resumed timer counts from its start, which is the cut. Both times are
-read from systemd and its journal, so they are the same for whoever asks later."""
+A timer triggers late, by its accuracy and its random delay. So it is only stopped once it has triggered every fire
+(scheduled time) from before the cutover began. The cutover time (`cut`) is a stopped timer's last trigger, or a resumed
+timer's start. Both are read from systemd and its journal, so a repeated request gets the same time."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from dkronpy.core.schedule import local_zone
 from dkronpy.core.schedule.base import Shifted
 from dkronpy.core.values.scalars import as_switch
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.migration.model.move import Counterpart, Observation, OldRun, Subject, Switched
 from dkronpy.features.migration.sources.contract import Driver
 from dkronpy.features.migration.sources.journal import JournalEntry, JournalError, parse_journal
@@ -29,12 +29,12 @@ from dkronpy.features.migration.sources.systemd.systemctl import ServiceManager,
 from dkronpy.features.migration.sources.systemd.unit_files import TIMES, time_span
 from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, Timing, unit_of
 
-_LAG: Final = 2 * SECOND
+_JOURNAL_LAG_NS: Final = 2 * SECOND
 """How long an entry may take to reach the journal."""
-_PATIENCE: Final = 60 * SECOND
-"""A switch only begins if no fire keeps it from ending for longer than this: systemd's default accuracy."""
-_FAULTS: Final = (SystemctlError, JournalError, ValueError)
-_BY_HAND: Final = "switch it yourself, with --by-hand"
+_MAX_CUTOVER_WAIT_NS: Final = 60 * SECOND
+"""A cutover doesn't begin if a pending fire could delay it for longer than systemd's default accuracy."""
+_EXPECTED_ERRORS: Final = (SystemctlError, JournalError, ValueError)
+_BY_HAND_HINT: Final = "switch it yourself, with --by-hand"
 
 
 class SystemdDriver(Driver):
@@ -51,7 +51,7 @@ class SystemdDriver(Driver):
         observations: list[Observation] = []
         for machine, entries in machines.items():
             entries.sort(key=lambda entry: entry.time)
-            copies = (_read(subject, entries, timezone or local_zone()) for subject in subjects)
+            copies = (_observe_entries(subject, entries, timezone or local_zone()) for subject in subjects)
             observations += (replace(copy, node=machine) for copy in copies if copy is not None)
         return observations
 
@@ -69,7 +69,7 @@ DRIVER: Final = SystemdDriver()
 
 def _observe(subject: Subject) -> Observation:
     name, counterpart = subject.job.name, subject.counterpart
-    until = time.time_ns() - _LAG
+    until = time.time_ns() - _JOURNAL_LAG_NS
     try:
         manager = ServiceManager(counterpart.user)
         timer = manager.timer(counterpart.name)
@@ -80,29 +80,31 @@ def _observe(subject: Subject) -> Observation:
         # A masked timer has no service.
         running = bool(timing.service) and manager.is_running(timing.service)
         log = manager.log(timer.name, timing.service, since - timing.reach)
-    except _FAULTS as error:
+    except _EXPECTED_ERRORS as error:
         return Observation(name, problem=str(error))
     if running and log.runs and log.runs[-1].finished is None:
         log.runs[-1] = replace(log.runs[-1], running=True)
-    return _observation(name, since, until, log.scheduled(timing, since - timing.reach, active=timer.active), timing)
+    runs = log.scheduled(timing, since - timing.reach, active=timer.active)
+    return _build_observation(name, since, until, runs, timing)
 
 
-def _read(subject: Subject, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
+def _observe_entries(subject: Subject, entries: Sequence[JournalEntry], zone: str) -> Observation | None:
     """Return what one machine's entries say about a timer; None if they don't mention it."""
     name, counterpart, user = subject.job.name, subject.counterpart, bool(subject.counterpart.user)
     try:
-        timing = _as_imported(counterpart, zone)
+        timing = _imported_timing(counterpart, zone)
     except ValueError as error:
         return Observation(name, problem=f"its counterpart's schedule can't be read: {error}")
-    own = [entry for entry in entries if unit_of(entry, user=user) in (counterpart.name, timing.service)]
-    if not own:
+    unit_entries = [entry for entry in entries if unit_of(entry, user=user) in (counterpart.name, timing.service)]
+    if not unit_entries:
         return None
-    runs = TimerLog.of(own, counterpart.name, user=user).scheduled(timing, entries[0].time - timing.reach, active=True)
-    return _observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
+    log = TimerLog.of(unit_entries, counterpart.name, user=user)
+    runs = log.scheduled(timing, entries[0].time - timing.reach, active=True)
+    return _build_observation(name, max(subject.since, entries[0].time - 1), entries[-1].time, runs, timing)
 
 
-def _as_imported(counterpart: Counterpart, zone: str) -> Timing:
-    """Read the timer's settings from its counterpart: `OnCalendar=daily; AccuracySec=1h`. Raises ValueError."""
+def _imported_timing(counterpart: Counterpart, zone: str) -> Timing:
+    """Parse the timer's settings as the import stored them: `OnCalendar=daily; AccuracySec=1h`. Raises ValueError."""
     pairs = [(key, text) for key, _, text in (setting.partition("=") for setting in counterpart.schedule.split("; "))]
     settings = {"Unit": f"{counterpart.name.removesuffix('.timer')}.service", "AccuracySec": "1min", **dict(pairs)}
     return Timing(
@@ -115,7 +117,7 @@ def _as_imported(counterpart: Counterpart, zone: str) -> Timing:
     )
 
 
-def _observation(job: str, since: int, until: int, runs: Iterable[OldRun], timing: Timing) -> Observation:
+def _build_observation(job: str, since: TimeNs, until: TimeNs, runs: Iterable[OldRun], timing: Timing) -> Observation:
     zones = {calendar.zone or timing.zone for calendar in timing.calendars}
     within = tuple(run for run in runs if since < run.started <= until)
     return Observation(job, since, max(since, until), within, timezone=zones.pop() if len(zones) == 1 else "")
@@ -123,63 +125,64 @@ def _observation(job: str, since: int, until: int, runs: Iterable[OldRun], timin
 
 # ---- Stops and resumes a timer.
 
-_Step = Callable[[Subject, ServiceManager, TimerState], Switched]
+_CutoverStep = Callable[[Subject, ServiceManager, TimerState], Switched]
 
 
-def _attempt(subject: Subject, step: _Step, *, begun: bool) -> Switched:
-    """Take a step. Once a switch has `begun`, a failure leaves open what it has changed."""
+def _attempt(subject: Subject, step: _CutoverStep, *, begun: bool) -> Switched:
+    """Run a step. Once a cutover has `begun`, a failed step may have changed the timer, so it must be repeated."""
     name = subject.job.name
     try:
         manager = ServiceManager(subject.counterpart.user)
         timer = manager.timer(subject.counterpart.name)
         return Switched(name, absent=True) if timer.missing else step(subject, manager, timer)
-    except _FAULTS as error:
+    except _EXPECTED_ERRORS as error:
         return Switched(name, waiting=str(error)) if begun else Switched(name, refused=str(error))
 
 
 def _check_stop(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
     job, now, timing = subject.job, time.time_ns(), timer.timing()
-    if refused := _refusal(manager, timer, active=False):
+    if refused := _find_refusal_reason(manager, timer, active=False):
         return Switched(job.name, refused=refused)
-    manager.journal_start()  # the cut is read there
-    if in_flight := _in_flight(job, manager, timing):
+    manager.journal_start()  # fail early if the journal, which will have the cutover time, is unreadable
+    if in_flight := _describe_run_in_flight(job, manager, timing):
         return Switched(job.name, waiting=in_flight)
-    if (fire := _untriggered(job, timer, now)) and fire + timing.delay > now + _PATIENCE:
-        return Switched(job.name, waiting=_not_triggered(timer, fire))
-    return Switched(job.name, waiting=_delayed_here(_cut(job, timer.triggered), now + _PATIENCE))
+    if (fire := _pending_fire(job, timer, now)) and fire + timing.delay > now + _MAX_CUTOVER_WAIT_NS:
+        return Switched(job.name, waiting=_describe_pending_fire(timer, fire))
+    cut = _to_job_time(job, timer.triggered)
+    return Switched(job.name, waiting=_describe_spread_delay(cut, now + _MAX_CUTOVER_WAIT_NS))
 
 
 def _stop(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
     job, timing = subject.job, timer.timing()
     if timer.active:
-        if refused := _refusal(manager, timer, active=False):
+        if refused := _find_refusal_reason(manager, timer, active=False):
             return Switched(job.name, refused=refused)
-        if fire := _untriggered(job, timer, subject.since):
-            return Switched(job.name, waiting=_not_triggered(timer, fire))
-        if manager.is_queued(timing.service):  # a later start would look like one by hand
+        if fire := _pending_fire(job, timer, subject.since):
+            return Switched(job.name, waiting=_describe_pending_fire(timer, fire))
+        if manager.is_queued(timing.service):  # a later start would look like a manual one
             return Switched(job.name, waiting=f"{timing.service} is about to start")
     if timer.properties["UnitFileState"] == "enabled":
         manager.tell("disable", timer.name)  # first, so that no reboot starts it again
     if timer.active:
         manager.tell("stop", timer.name)
-    if in_flight := _in_flight(job, manager, timing):
+    if in_flight := _describe_run_in_flight(job, manager, timing):
         return Switched(job.name, waiting=in_flight)
     manager.flush_journal()
-    log = manager.log(timer.name, timing.service, subject.since - _shift(job))
-    return _done(subject, max(timer.triggered, log.last_trigger(manager.booted())))
+    log = manager.log(timer.name, timing.service, subject.since - _spread_shift(job))
+    return _finish(subject, max(timer.triggered, log.last_trigger(manager.booted())))
 
 
 def _check_resume(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
     job, now = subject.job, time.time_ns()
-    if refused := _refusal(manager, timer, active=True):
+    if refused := _find_refusal_reason(manager, timer, active=True):
         return Switched(job.name, refused=refused)
     manager.journal_start()
-    return Switched(job.name, waiting=_delayed_here(_cut(job, now), now + _PATIENCE))
+    return Switched(job.name, waiting=_describe_spread_delay(_to_job_time(job, now), now + _MAX_CUTOVER_WAIT_NS))
 
 
 def _resume(subject: Subject, manager: ServiceManager, timer: TimerState) -> Switched:
     if not timer.active:
-        if refused := _refusal(manager, timer, active=True):
+        if refused := _find_refusal_reason(manager, timer, active=True):
             return Switched(subject.job.name, refused=refused)
         manager.forget_last_trigger(timer.name)  # first, so that it doesn't catch up after a reboot either
         if timer.properties["UnitFileState"] == "static":  # it has no [Install], so it was linked by hand
@@ -190,69 +193,69 @@ def _resume(subject: Subject, manager: ServiceManager, timer: TimerState) -> Swi
         timer = manager.timer(timer.name)
         if not timer.active:
             return Switched(subject.job.name, waiting=f"{timer.name} doesn't start: see `systemctl status`")
-    # It may have been started again since, as by a reboot.
+    # The timer may have been started again since, as by a reboot.
     starts = manager.log(timer.name, timer.properties["Unit"], subject.since).starts
-    return _done(subject, min([timer.activated, *(start for start in starts if start > subject.since)]))
+    return _finish(subject, min([timer.activated, *(start for start in starts if start > subject.since)]))
 
 
-def _refusal(manager: ServiceManager, timer: TimerState, *, active: bool) -> str:
+def _find_refusal_reason(manager: ServiceManager, timer: TimerState, *, active: bool) -> str:
     """Return why the timer can't be resumed, or without `active` stopped for good."""
     properties, name = timer.properties, timer.name
     state = properties["UnitFileState"]
     if not manager.obeys:
-        return f"only root may switch {name}: run the agent as root, or {_BY_HAND}"
+        return f"only root may switch {name}: run the agent as root, or {_BY_HAND_HINT}"
     if properties["RefuseManualStart" if active else "RefuseManualStop"] == "yes":
-        return f"{name} refuses to be {'started' if active else 'stopped'} on request: change that, or {_BY_HAND}"
+        return f"{name} refuses to be {'started' if active else 'stopped'} on request: change that, or {_BY_HAND_HINT}"
     if not active:
         if state == "enabled" and Path(properties["FragmentPath"]).is_symlink():
-            return f"disabling {name} would remove the link {properties['FragmentPath']} to its file: {_BY_HAND}"
+            return f"disabling {name} would remove the link {properties['FragmentPath']} to its file: {_BY_HAND_HINT}"
         if state == "transient" or (state not in ("enabled", "masked") and properties["WantedBy"]):
-            return f"{name} can't be disabled and enabled again, because it is {state}: {_BY_HAND}"
+            return f"{name} can't be disabled and enabled again, because it is {state}: {_BY_HAND_HINT}"
     elif properties["LoadState"] != "loaded":
         return f"{name} can't be started ({properties['LoadState']}): see `systemctl status`"
     elif not properties["TimersCalendar"] and timer.events <= {"OnUnitActiveUSec", "OnUnitInactiveUSec"}:
-        return f"{name} only fires once its service has run: add OnActiveSec=, or {_BY_HAND}"
+        return f"{name} only fires once its service has run: add OnActiveSec=, or {_BY_HAND_HINT}"
     return ""
 
 
-def _untriggered(job: Job, timer: TimerState, until: int) -> int:
-    """Return the timer's next fire if the job has left it to the timer by `until`, otherwise 0."""
+def _pending_fire(job: Job, timer: TimerState, until: TimeNs) -> TimeNs:
+    """Return the timer's next fire if it is due by `until`, so that the cluster won't run it. Otherwise return 0."""
     if not timer.active:
         return 0
     fire = next(timer.timing().fires(timer.triggered or timer.activated), 0)
-    return fire if fire + _shift(job) <= until else 0
+    return fire if fire + _spread_shift(job) <= until else 0
 
 
-def _not_triggered(timer: TimerState, fire: int) -> str:
+def _describe_pending_fire(timer: TimerState, fire: TimeNs) -> str:
     return f"{timer.name} has yet to trigger its fire of {rfc3339(fire)}"
 
 
-def _in_flight(job: Job, manager: ServiceManager, timing: Timing) -> str:
+def _describe_run_in_flight(job: Job, manager: ServiceManager, timing: Timing) -> str:
     if not job.may_overlap and timing.service and manager.is_running(timing.service):
         return f"{timing.service} is still running"
     return ""
 
 
-def _done(subject: Subject, moment: int) -> Switched:
-    """The timer has stopped or begun with its fires after this moment."""
-    cut = max(subject.since, _cut(subject.job, moment))
-    if cut > subject.since and (waiting := _delayed_here(cut, time.time_ns())):
+def _finish(subject: Subject, moment: TimeNs) -> Switched:
+    """Return the result for a timer that has stopped, or resumed, with the fires after `moment`."""
+    cut = max(subject.since, _to_job_time(subject.job, moment))
+    if cut > subject.since and (waiting := _describe_spread_delay(cut, time.time_ns())):
         return Switched(subject.job.name, waiting=waiting)
     return Switched(subject.job.name, cut=cut)
 
 
-def _cut(job: Job, moment: int) -> int:
-    """Return the time that divides the job's fires as this moment divides the timer's. `spread` makes them later."""
-    cut, schedule, latest = moment, compiled(job), moment + _shift(job)
+def _to_job_time(job: Job, moment: TimeNs) -> TimeNs:
+    """Convert a cutover time from the timer's schedule to the job's, whose fires `spread` shifts to later times."""
+    cut, schedule, latest = moment, compiled(job), moment + _spread_shift(job)
     while (fire := schedule.next(cut)) is not None and fire <= latest:
         cut = fire
     return cut
 
 
-def _shift(job: Job) -> int:
+def _spread_shift(job: Job) -> DurationNs:
     schedule = compiled(job)
     return schedule.shift if isinstance(schedule, Shifted) else 0
 
 
-def _delayed_here(cut: int, limit: int) -> str:
+def _describe_spread_delay(cut: TimeNs, limit: TimeNs) -> str:
     return f"the job's `spread` delays its current fire until {rfc3339(cut)}" if cut > limit else ""

@@ -14,7 +14,7 @@ from typing import Final
 from dkronpy.core.model.names import Names
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.scalars import as_switch
-from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.mapped import ANY_AGE, JobDraft, Mapped, SourceFires
 from dkronpy.features.migration.model.move import Counterpart, OldScheduler
@@ -24,17 +24,17 @@ from dkronpy.features.migration.sources.systemd.unit_files import TIMES, Setting
 from dkronpy.features.migration.sources.systemd.unit_places import SYSTEM, UnitPath, unit_path
 from dkronpy.features.migration.sources.systemd.unit_service import add_service, report_left_out
 
-_TIMER: Final = frozenset(
+_SUPPORTED_SETTINGS: Final = frozenset(
     {*TIMES, "Unit", "RandomizedDelaySec", "FixedRandomDelay", "RandomizedOffsetSec", "Persistent", "AccuracySec"}
 )
-_TIMING: Final = (*TIMES, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
-"""What it takes to recognise a timer's runs in a copy of the journal."""
-_STARTS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
-_REPEATS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
-_EVENTS: Final = ("OnClockChange", "OnTimezoneChange")
+_TIMING_SETTINGS: Final = (*TIMES, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
+"""The settings that are needed to recognise a timer's runs in a copy of the journal."""
+_STARTUP_SETTINGS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
+_INTERVAL_SETTINGS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
+_EVENT_SETTINGS: Final = ("OnClockChange", "OnTimezoneChange")
 
 
-def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
+def read_timers(paths: Iterable[Path], prefix: str, now: TimeNs) -> list[Mapped]:
     """Return the job of each timer, as systemd would load it: a file in /etc replaces one in /usr/lib. Its service must
     be in the same directory or in one of systemd's on the same machine. A name alone is a timer of this machine.
 
@@ -42,48 +42,48 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
     names = Names(prefix)
     jobs: list[Mapped] = []
     seen: set[Path] = set()
-    for given in paths:
-        by_name = str(given) == given.name and not os.path.lexists(given)
-        places = UnitPath(SYSTEM) if by_name else unit_path(given)
-        path = places.find(given.name) or given
-        unit = path.with_name(given.name)
+    for argument in paths:
+        by_name = str(argument) == argument.name and not os.path.lexists(argument)
+        search_path = UnitPath(SYSTEM) if by_name else unit_path(argument)
+        path = search_path.find(argument.name) or argument
+        unit = path.with_name(argument.name)
         if unit in seen:
             continue
         seen.add(unit)
-        draft = JobDraft(names.new(given.stem), "systemd", str(path))
+        draft = JobDraft(names.new(argument.stem), "systemd", str(path))
         try:
-            if given.suffix != ".timer":
-                raise UnitError(f"{given} is not a timer: name files that end with .timer")
-            if given.stem.endswith("@"):
-                fix = f"name its instances, such as {given.stem}NAME.timer"
-                raise UnitError(f"{given} is a template, which systemd doesn't start by itself: {fix}")
-            _job(draft, places.load(given.name, path), places, now)
+            if argument.suffix != ".timer":
+                raise UnitError(f"{argument} is not a timer: name files that end with .timer")
+            if argument.stem.endswith("@"):
+                fix = f"name its instances, such as {argument.stem}NAME.timer"
+                raise UnitError(f"{argument} is a template, which systemd doesn't start by itself: {fix}")
+            _convert_timer(draft, search_path.load(argument.name, path), search_path, now)
         except ValueError as error:
             draft.problem = str(error)
         jobs.append(draft.done())
     return jobs
 
 
-def _job(draft: JobDraft, timer: Unit, places: UnitPath, now: int) -> None:
+def _convert_timer(draft: JobDraft, timer: Unit, search_path: UnitPath, now: TimeNs) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = Specifiers(timer)
-    _when(draft, timer, expand, now)
-    service = _service(timer, places, expand)
+    _set_schedule(draft, timer, expand, now)
+    service = _load_service(timer, search_path, expand)
     add_service(draft, service)
     draft.document["concurrency"] = "forbid"
     if description := _description(timer) or _description(service):
         draft.document["displayname"] = description
     draft.document["metadata"] = {"imported_from": str(timer.path)}
-    report_left_out(draft, timer, "Timer", _TIMER)
-    draft.counterpart = _counterpart(timer, places.folders[0], expand)
+    report_left_out(draft, timer, "Timer", _SUPPORTED_SETTINGS)
+    draft.counterpart = _build_counterpart(timer, search_path.folders[0], expand)
 
 
-def _counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counterpart | None:
-    """Return None for a timer of users' systemd that is not in a home: it is unknown whose it is."""
+def _build_counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counterpart | None:
+    """Return the reference by which the cluster finds the timer later; None for a user timer whose owner is unknown."""
     if timer.owner is None and folder.match("systemd/user"):
         return None
-    settings = (f"{key}={one.read(expand)}" for key in _TIMING for one in timer.all("Timer", key))
+    settings = (f"{key}={each.read(expand)}" for key in _TIMING_SETTINGS for each in timer.all("Timer", key))
     user = timer.owner.name if timer.owner else ""
     return Counterpart(OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings))
 
@@ -96,34 +96,34 @@ def _description(unit: Unit) -> str:
         return text
 
 
-def _service(timer: Unit, places: UnitPath, expand: Specifiers) -> Unit:
+def _load_service(timer: Unit, search_path: UnitPath, expand: Specifiers) -> Unit:
     """Return the service that a timer starts."""
     name = timer.last("Timer", "Unit", f"{timer.name.removesuffix('.timer')}.service").read(expand)
     if not name.endswith(".service"):
         raise UnitError(f"{timer.path} starts {name}, which is no service: write a job for each service that it starts")
-    if path := places.find(name):
-        return places.load(name, path)
-    fix = "copy it from the timer's machine" if places.machine.is_copy else "put it"
+    if path := search_path.find(name):
+        return search_path.load(name, path)
+    fix = "copy it from the timer's machine" if search_path.machine.is_copy else "put it"
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
-def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
+def _set_schedule(draft: JobDraft, timer: Unit, expand: Specifiers, now: TimeNs) -> None:
     settings = {key: values for key in TIMES if (values := timer.all("Timer", key))}
-    draft.schedule = "; ".join(f"{one.key}={one.text}" for values in settings.values() for one in values)
-    if not settings and not any(_is_true(timer, key) for key in _EVENTS):
+    draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
+    if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
-    calendars = [one.read(lambda text: parse_calendar(bare(expand(text)))) for one in settings.get("OnCalendar", ())]
+    calendars = [each.read(lambda text: parse_calendar(bare(expand(text)))) for each in settings.get("OnCalendar", ())]
     entries = [(text, calendar.zone) for calendar in calendars for text in calendar.schedules(now)]
-    there = timer.machine.copied_zone()
+    machine_zone = timer.machine.copied_zone()
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
         draft.note(ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd")
     elif not all(calendar.zone for calendar in calendars):
-        its = f"its machine's ({there})" if there else "its machine's"
-        text = f"it has no time zone: systemd used {its}, and this server uses its own ({local_zone()})"
+        zone_text = f"its machine's ({machine_zone})" if machine_zone else "its machine's"
+        text = f"it has no time zone: systemd used {zone_text}, and this server uses its own ({local_zone()})"
         draft.note(ChangeKind.ZONE, text)
-    repeats = [one for key in _REPEATS for one in settings.get(key, ())]
-    entries += [(_every(draft, one), "") for one in repeats]
-    starts = [key for key in _STARTS if key in settings]
+    repeats = [each for key in _INTERVAL_SETTINGS for each in settings.get(key, ())]
+    entries += [(_convert_interval(draft, each), "") for each in repeats]
+    starts = [key for key in _STARTUP_SETTINGS if key in settings]
     if starts:
         text = f"{', '.join(starts)}: jobs can't run when the machine, systemd or a timer starts"
         draft.note(
@@ -135,19 +135,19 @@ def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
     else:
         text, zone = entries[0] if entries else ("@manually", "")
         draft.document |= {"schedule": text, "timezone": zone}
-    delayed = _delays(draft, timer)
+    delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
         draft.document["catchup"] = {"window": ANY_AGE, "policy": "latest"}
     if not repeats and not delayed:
-        draft.source_fires = _source_fires(calendars, there)
+        draft.source_fires = _source_fires(calendars, machine_zone)
 
 
 def _source_fires(calendars: Sequence[Calendar], zone: str) -> SourceFires:
-    return lambda after, count: sorted({time for one in calendars for time in one.fires(after, count, zone)})[:count]
+    return lambda after, count: sorted({time for each in calendars for time in each.fires(after, count, zone)})[:count]
 
 
-def _every(draft: JobDraft, setting: Setting) -> str:
-    """Return an interval that counts from 1970 for one that counts from the unit."""
+def _convert_interval(draft: JobDraft, setting: Setting) -> str:
+    """Return the `@every` schedule that replaces an interval counted from the unit's last start or end."""
     span = max(setting.read(time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
     shown = f"{setting.key}={setting.text}"
@@ -157,8 +157,8 @@ def _every(draft: JobDraft, setting: Setting) -> str:
     return f"@every {format_duration(span)}"
 
 
-def _delays(draft: JobDraft, timer: Unit) -> bool:
-    """Set `spread`. Return whether there is one."""
+def _set_spread(draft: JobDraft, timer: Unit) -> bool:
+    """Convert the timer's random delays into the job's `spread`. Return whether the timer has any."""
     spans = {
         key: timer.last("Timer", key, "0").read(time_span) // SECOND * SECOND
         for key in ("RandomizedDelaySec", "RandomizedOffsetSec")

@@ -5,6 +5,7 @@ clocks change, skipped times do not fire, and repeated times fire once, the firs
 
 from __future__ import annotations
 
+import calendar
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -15,10 +16,10 @@ from zoneinfo import ZoneInfo
 
 from dkronpy.core.schedule import local_zone
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 FIRST_YEAR, LAST_YEAR = 1970, 2199
-_SHORT: Final = {
+_NAMED_EXPRESSIONS: Final = {
     "minutely": "*-*-* *:*:00",
     "hourly": "*-*-* *:00:00",
     "daily": "*-*-* 00:00:00",
@@ -33,12 +34,11 @@ _SHORT: Final = {
     "semiannually": "*-01,07-01 00:00:00",
     "semi-annually": "*-01,07-01 00:00:00",
 }
-_DAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_CODES: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
-_ITEM: Final = re.compile(r"(\d+)(?:\.(\d+))?(?:\.\.(\d+)(?:\.(\d+))?)?(?:/(\d+)(?:\.(\d+))?)?", re.ASCII)
-_WEEKDAYS: Final = re.compile(r"[a-z]{3,9}(?:(?:\.\.|-|,)[a-z]{3,9})*,?", re.IGNORECASE | re.ASCII)
-_ABBREVIATIONS: Final = frozenset(day[:3] for day in _DAYS)
-_FREQUENCIES: Final = (("BYSECOND", "SECONDLY"), ("BYMINUTE", "MINUTELY"), ("BYHOUR", "HOURLY"))
+_WEEKDAY_NAMES: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_RRULE_WEEKDAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+_ITEM_PATTERN: Final = re.compile(r"(\d+)(?:\.(\d+))?(?:\.\.(\d+)(?:\.(\d+))?)?(?:/(\d+)(?:\.(\d+))?)?", re.ASCII)
+_WEEKDAYS_PATTERN: Final = re.compile(r"[a-z]{3,9}(?:(?:\.\.|-|,)[a-z]{3,9})*,?", re.IGNORECASE | re.ASCII)
+_WEEKDAY_ABBREVIATIONS: Final = frozenset(day[:3] for day in _WEEKDAY_NAMES)
 _MAX_SCHEDULES: Final = 20
 
 
@@ -62,11 +62,11 @@ class Calendar:
     zone: str
     """Empty for the machine's zone."""
 
-    def fires(self, after: int, count: int, zone: str = "") -> list[int]:
-        """Return the first `count` fires (ns) after `after`, by systemd's rules. `zone` is the machine's."""
+    def fires(self, after: TimeNs, count: int, zone: str = "") -> list[TimeNs]:
+        """Return the first `count` trigger times after `after`, by systemd's rules. `zone` is the machine's."""
         return list(islice(self._fires(after, ZoneInfo(self.zone or zone or local_zone())), count))
 
-    def _fires(self, after: int, zone: ZoneInfo) -> Iterator[int]:
+    def _fires(self, after: TimeNs, zone: ZoneInfo) -> Iterator[TimeNs]:
         clock = (sorted(self.hours or range(24)), sorted(self.minutes or range(60)), sorted(self.seconds or range(60)))
         begin = datetime.fromtimestamp(after // SECOND, zone)
         day = begin.date()
@@ -78,140 +78,132 @@ class Calendar:
                     return
                 day = date(min(later), 1, 1)
                 continue
-            for hour, minute, second in product(*clock) if self._on(day) else ():
+            for hour, minute, second in product(*clock) if self._matches_day(day) else ():
                 if day == begin.date() and hour * 3600 + minute * 60 + second < passed:
                     continue
-                shown = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone)
-                time = int(shown.timestamp())
-                there = datetime.fromtimestamp(time, zone).replace(tzinfo=None) == shown.replace(tzinfo=None)
-                if there and time * SECOND > after:
+                local = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone)
+                time = int(local.timestamp())
+                exists = datetime.fromtimestamp(time, zone).replace(tzinfo=None) == local.replace(tzinfo=None)
+                if exists and time * SECOND > after:
                     yield time * SECOND
             day += timedelta(1)
 
-    def _on(self, day: date) -> bool:
+    def _matches_day(self, day: date) -> bool:
         if self.months and day.month not in self.months:
             return False
         if self.weekdays and day.weekday() not in self.weekdays:
             return False
-        last = ((day.replace(day=28) + timedelta(4)).replace(day=1) - timedelta(1)).day
+        last = calendar.monthrange(day.year, day.month)[1]
         return not self.days or (last - day.day + 1 if self.from_end else day.day) in self.days
 
-    def schedules(self, now: int) -> list[str]:
-        """Return schedules that fire at the same times from `now` (ns) on; none if all have passed. Raises
-        CalendarError if that takes too many."""
-        if once := self._once():
+    def schedules(self, now: TimeNs) -> list[str]:
+        """Return schedules that fire at the same times from `now` on; none if all have passed. Raises
+        OnCalendarError if that takes too many."""
+        if once := self._only_fire():
             return [f"@at {rfc3339(once)}"]
         if not self.years:
-            return [self._cron() or f"RRULE:{self._rule()}"]
+            return [self._to_cron() or f"RRULE:{self._to_rule()}"]
         first = datetime.fromtimestamp(now // SECOND, UTC).year - 1
         years = sorted(year for year in self.years if year >= first)
-        runs = [[year for _, year in group] for _, group in groupby(enumerate(years), lambda pair: pair[1] - pair[0])]
-        runs = [run for run in runs if replace(self, years=frozenset(run)).fires(now, 1)]
-        if len(runs) > _MAX_SCHEDULES and len(gaps := {after - before for before, after in pairwise(years)}) == 1:
-            return [f"DTSTART:{years[0]}0101T000000 RRULE:{self._yearly(*gaps)}"]
-        if len(runs) > _MAX_SCHEDULES:
+        # Group consecutive years, for which the year minus its index is constant.
+        spans = [[year for _, year in group] for _, group in groupby(enumerate(years), lambda pair: pair[1] - pair[0])]
+        spans = [span for span in spans if replace(self, years=frozenset(span)).fires(now, 1)]
+        if len(spans) > _MAX_SCHEDULES and len(gaps := {after - before for before, after in pairwise(years)}) == 1:
+            return [f"DTSTART:{years[0]}0101T000000 RRULE:{self._to_yearly_rule(*gaps)}"]
+        if len(spans) > _MAX_SCHEDULES:
             raise CalendarError(f"its years need more than {_MAX_SCHEDULES} schedules: name fewer years")
         return [
-            f"DTSTART:{run[0]}0101T000000 RRULE:{self._rule()}"
-            + (f";UNTIL={run[-1]}1231T235959" if run[-1] < LAST_YEAR else "")
-            for run in runs
+            f"DTSTART:{span[0]}0101T000000 RRULE:{self._to_rule()}"
+            + (f";UNTIL={span[-1]}1231T235959" if span[-1] < LAST_YEAR else "")
+            for span in spans
         ]
 
-    def _once(self) -> int | None:
-        """Return the only fire (ns), if there is exactly one."""
+    def _only_fire(self) -> TimeNs | None:
+        """Return the only fire, if there is exactly one."""
         parts = (self.years, self.months, self.days, self.hours, self.minutes, self.seconds)
         if self.weekdays or self.from_end or any(len(part) != 1 for part in parts):
             return None
         first = self.fires(-1, 1)
         return first[0] if first else None
 
-    def _cron(self) -> str:
+    def _to_cron(self) -> str:
         """Return a cron expression; "" if that is not possible."""
         if (self.weekdays and self.days) or (self.from_end and self.days != frozenset({1})):
             return ""
         weekdays = frozenset((day + 1) % 7 for day in self.weekdays)
         fields = [
-            _field(self.minutes, 0, 59),
-            _field(self.hours, 0, 23),
-            "L" if self.from_end else _field(self.days, 1, 31),
-            _field(self.months, 1, 12),
-            _field(weekdays, 0, 6),
+            _format_field(self.minutes, 0, 59),
+            _format_field(self.hours, 0, 23),
+            "L" if self.from_end else _format_field(self.days, 1, 31),
+            _format_field(self.months, 1, 12),
+            _format_field(weekdays, 0, 6),
         ]
-        seconds = _field(self.seconds, 0, 59)
+        seconds = _format_field(self.seconds, 0, 59)
         return " ".join(fields if seconds == "0" else [seconds, *fields])
 
-    def _rule(self) -> str:
+    def _to_rule(self) -> str:
         """Return a rule of RFC 5545, in which all parts must match."""
-        days = [-day for day in self.days] if self.from_end else self.days
-        parts = {
-            "BYMONTH": _numbers(self.months),
-            "BYMONTHDAY": _numbers(days),
-            "BYDAY": ",".join(_CODES[day] for day in sorted(self.weekdays)),
-            "BYHOUR": _numbers(self.hours),
-            "BYMINUTE": _numbers(self.minutes),
-            "BYSECOND": _numbers(self.seconds),
-        }
-        frequency = next((name for key, name in _FREQUENCIES if not parts[key]), "DAILY")
-        return ";".join([f"FREQ={frequency}", *(f"{key}={values}" for key, values in parts.items() if values)])
+        units = ((self.seconds, "SECONDLY"), (self.minutes, "MINUTELY"), (self.hours, "HOURLY"))
+        frequency = next((name for values, name in units if not values), "DAILY")
+        return ";".join([f"FREQ={frequency}", *self._rule_parts(explicit=False)])
 
-    def _yearly(self, step: int) -> str:
+    def _to_yearly_rule(self, step: int) -> str:
         """Return a rule for every `step`-th year. It names all parts, because others would come from the start date."""
-        days = [-day for day in self.days] if self.from_end else self.days or range(1, 32)
-        parts = {
-            "BYMONTH": _numbers(self.months or range(1, 13)),
-            "BYMONTHDAY": _numbers(days),
-            "BYDAY": ",".join(_CODES[day] for day in sorted(self.weekdays)),
-            "BYHOUR": _numbers(self.hours or range(24)),
-            "BYMINUTE": _numbers(self.minutes or range(60)),
-            "BYSECOND": _numbers(self.seconds or range(60)),
-        }
-        return ";".join([f"FREQ=YEARLY;INTERVAL={step}", *(f"{k}={values}" for k, values in parts.items() if values)])
+        return ";".join([f"FREQ=YEARLY;INTERVAL={step}", *self._rule_parts(explicit=True)])
+
+    def _rule_parts(self, *, explicit: bool) -> list[str]:
+        """Return the BY… parts of a rule. With `explicit`, a part that allows any value lists all values."""
+        days = [-day for day in self.days] if self.from_end else self.days
+        parts = (
+            ("BYMONTH", _join_numbers(self.months), range(1, 13)),
+            ("BYMONTHDAY", _join_numbers(days), range(1, 32)),
+            ("BYDAY", ",".join(_RRULE_WEEKDAYS[day] for day in sorted(self.weekdays)), ()),
+            ("BYHOUR", _join_numbers(self.hours), range(24)),
+            ("BYMINUTE", _join_numbers(self.minutes), range(60)),
+            ("BYSECOND", _join_numbers(self.seconds), range(60)),
+        )
+        return [f"{key}={text or _join_numbers(every)}" for key, text, every in parts if text or (explicit and every)]
 
 
 def parse_calendar(text: str) -> Calendar:
-    """Read a calendar expression. Raises CalendarError."""
+    """Read a calendar expression. Raises OnCalendarError."""
     words = text.split()
     if len(words) == 1 and words[0].startswith("@"):
-        return _of_epoch(words[0][1:])
-    zone = _zone(words.pop()) if len(words) > 1 and not _is_part(words[-1]) else ""
-    if len(words) == 1 and words[0].lower() in _SHORT:
-        words = _SHORT[words[0].lower()].split()
+        return _parse_epoch(words[0][1:])
+    zone = _parse_zone(words.pop()) if len(words) > 1 and not _is_part(words[-1]) else ""
+    if len(words) == 1 and words[0].lower() in _NAMED_EXPRESSIONS:
+        words = _NAMED_EXPRESSIONS[words[0].lower()].split()
     weekdays = frozenset[int]()
-    if words and _WEEKDAYS.fullmatch(words[0]):
-        weekdays = _weekdays(words.pop(0))
+    if words and _WEEKDAYS_PATTERN.fullmatch(words[0]):
+        weekdays = _parse_weekdays(words.pop(0))
     date_text = words.pop(0) if words and "-" in words[0] else "*-*-*"
     time_text = words.pop(0) if words and ":" in words[0] else "00:00:00"
     if words or not text.strip():
         raise CalendarError(
             f"{text!r} is not a calendar expression: write weekdays, a date and a time, such as Mon *-*-1 12:00"
         )
-    years, months, days, from_end = _date(date_text)
+    years, months, days, from_end = _parse_date(date_text)
     clock = time_text.split(":")
     if len(clock) not in (2, 3):
         raise CalendarError(f"{time_text!r} is not a time: write hours:minutes or hours:minutes:seconds")
-    hours, minutes, seconds = (
-        _values(part, "time", low, high)
-        for part, low, high in zip([*clock, "0"][:3], (0, 0, 0), (23, 59, 59), strict=True)
-    )
+    hours = _parse_values(clock[0], "time", 0, 23)
+    minutes = _parse_values(clock[1], "time", 0, 59)
+    seconds = _parse_values(clock[2] if len(clock) == 3 else "0", "time", 0, 59)
     return Calendar(weekdays, years, months, days, from_end, hours, minutes, seconds, zone)
 
 
-def _of_epoch(text: str) -> Calendar:
-    if not re.fullmatch(r"\d{1,11}", text, re.ASCII) or int(text) >= 7258118400:
+def _parse_epoch(text: str) -> Calendar:
+    if not re.fullmatch(r"\d{1,11}", text, re.ASCII) or int(text) >= 7258118400:  # the end of LAST_YEAR
         raise CalendarError(f"@{text} is not a time: write whole seconds since 1970")
-    at = datetime.fromtimestamp(int(text), UTC)
-    parts = (frozenset({part}) for part in (at.year, at.month, at.day))
-    clock = (frozenset({part}) for part in (at.hour, at.minute, at.second))
-    years, months, days = parts
-    hours, minutes, seconds = clock
-    return Calendar(frozenset(), years, months, days, False, hours, minutes, seconds, "UTC")
+    return parse_calendar(f"{datetime.fromtimestamp(int(text), UTC):%Y-%m-%d %H:%M:%S} UTC")
 
 
 def _is_part(word: str) -> bool:
-    return word[0] in "*0123456789" or bool(_WEEKDAYS.fullmatch(word) and word[:3].lower() in _ABBREVIATIONS)
+    is_weekday = bool(_WEEKDAYS_PATTERN.fullmatch(word)) and word[:3].lower() in _WEEKDAY_ABBREVIATIONS
+    return is_weekday or word[0] in "*0123456789"
 
 
-def _zone(name: str) -> str:
+def _parse_zone(name: str) -> str:
     name = "UTC" if name.lower() == "utc" else name
     try:
         return ZoneInfo(name).key
@@ -219,51 +211,51 @@ def _zone(name: str) -> str:
         raise CalendarError(f"there is no time zone {name[:64]!r}") from error
 
 
-def _weekdays(text: str) -> frozenset[int]:
+def _parse_weekdays(text: str) -> frozenset[int]:
     days: set[int] = set()
     for item in text.rstrip(",").split(","):
         first, _, last = item.replace("..", "-").partition("-")
-        begin, end = _weekday(first), _weekday(last or first)
+        begin, end = _parse_weekday(first), _parse_weekday(last or first)
         if begin > end:
             raise CalendarError(f"{item!r} is in the wrong order: weeks begin with Monday")
         days.update(range(begin, end + 1))
     return frozenset(days) if len(days) < 7 else frozenset()
 
 
-def _weekday(text: str) -> int:
-    for number, name in enumerate(_DAYS):
+def _parse_weekday(text: str) -> int:
+    for number, name in enumerate(_WEEKDAY_NAMES):
         if text.lower() in (name, name[:3]):
             return number
     raise CalendarError(f"{text!r} is not a day of the week")
 
 
-def _date(text: str) -> tuple[frozenset[int], frozenset[int], frozenset[int], bool]:
+def _parse_date(text: str) -> tuple[frozenset[int], frozenset[int], frozenset[int], bool]:
     """Return years, months, days, and whether days count from the end of the month."""
     parts = re.split(r"[-~]", text)
     from_end = text[-len(parts[-1]) - 1] == "~" if len(parts) > 1 else False
     if len(parts) not in (2, 3) or "~" in text[: len(text) - len(parts[-1]) - 1]:
         raise CalendarError(f"{text!r} is not a date: write year-month-day, month-day, or month~day from its end")
-    years = _values(parts[0], "year", FIRST_YEAR, LAST_YEAR) if len(parts) == 3 else frozenset[int]()
-    days = _values(parts[-1], "day", 1, 31, from_end=from_end)
-    return years, _values(parts[-2], "month", 1, 12), days, from_end and bool(days)
+    years = _parse_values(parts[0], "year", FIRST_YEAR, LAST_YEAR) if len(parts) == 3 else frozenset[int]()
+    days = _parse_values(parts[-1], "day", 1, 31, from_end=from_end)
+    return years, _parse_values(parts[-2], "month", 1, 12), days, from_end and bool(days)
 
 
-def _values(text: str, what: str, low: int, high: int, *, from_end: bool = False) -> frozenset[int]:
+def _parse_values(text: str, what: str, low: int, high: int, *, from_end: bool = False) -> frozenset[int]:
     """Return the values of a part; an empty set for any."""
     if text == "*":
         return frozenset()
     values: set[int] = set()
     for item in text.split(","):
-        match = _ITEM.fullmatch(item)
+        match = _ITEM_PATTERN.fullmatch(item)
         if match is None:
             raise CalendarError(f"{item!r} is not a valid {what}: write a number, a..b, either with /step, or *")
         first, _, last, _, step, _ = match.groups()
         if any(int(fraction or 0) for fraction in match.group(2, 4, 6)):
             raise CalendarError(f"{item!r}: only whole seconds are possible here")
-        begin = _year(int(first)) if what == "year" else int(first)
+        begin = _expand_year(int(first)) if what == "year" else int(first)
         end = int(last) if last else begin
         if what == "year" and last:
-            end = _year(end)
+            end = _expand_year(end)
         if not low <= begin <= end <= high or (step is not None and not int(step)):
             if what == "year" and begin == end:  # a year out of range never comes
                 continue
@@ -271,8 +263,8 @@ def _values(text: str, what: str, low: int, high: int, *, from_end: bool = False
                 f"{item!r} is not a valid {what}: it must be in {low} to {high} in ascending order, with a step from 1"
             )
         if what != "year" and not from_end and step and not last and begin + int(step) > high:
-            why = f"{begin} plus the step is more than {high}, so systemd ignores the setting"
-            raise CalendarError(f"{item!r} is not a valid {what}: {why}: write {begin}")
+            reason = f"{begin} plus the step is more than {high}, so systemd ignores the setting"
+            raise CalendarError(f"{item!r} is not a valid {what}: {reason}: write {begin}")
         if from_end and step and not last:
             values.update(range(begin, 0, -int(step)))
         else:
@@ -282,15 +274,17 @@ def _values(text: str, what: str, low: int, high: int, *, from_end: bool = False
     return frozenset(values) if len(values) <= high - low else frozenset()
 
 
-def _year(number: int) -> int:
-    return number + (2000 if number < 70 else 1900 if number < 100 else 0)
+def _expand_year(number: int) -> int:
+    if number >= 100:
+        return number
+    return number + (2000 if number < 70 else 1900)
 
 
-def _numbers(values: Iterable[int]) -> str:
+def _join_numbers(values: Iterable[int]) -> str:
     return ",".join(map(str, sorted(values)))
 
 
-def _field(values: frozenset[int], low: int, high: int) -> str:
+def _format_field(values: frozenset[int], low: int, high: int) -> str:
     """Return a set as a cron field, as short as possible."""
     ordered = sorted(values)
     if not ordered:
@@ -301,4 +295,4 @@ def _field(values: frozenset[int], low: int, high: int) -> str:
         if ordered[0] == low and ordered[-1] + step > high:
             return f"*/{step}"
         return f"{ordered[0]}-{ordered[-1]}" + (f"/{step}" if step > 1 else "")
-    return _numbers(ordered)
+    return _join_numbers(ordered)

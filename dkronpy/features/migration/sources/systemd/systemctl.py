@@ -1,4 +1,4 @@
-"""Asks and tells systemd with `systemctl`: the system's, or a user's own."""
+"""Queries and controls the timers of migrated jobs with `systemctl`, in the system's systemd or in a user's own."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from typing import Any, Final, NamedTuple
 
 from dkronpy.core.schedule.zone_names import host_zone
 from dkronpy.core.values.times import parse_rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.sources.journal import journal_start, read_journal
 from dkronpy.features.migration.sources.systemd.oncalendar import parse_calendar
 from dkronpy.features.migration.sources.systemd.unit_files import time_span
 from dkronpy.features.migration.sources.systemd.unit_journal import TimerLog, Timing
 
-_TIME_LIMIT: Final = 15
-"""How many seconds a command may take."""
-_OF_TIMERS: Final = (
+_TIMEOUT_SECONDS: Final = 15
+_TIMER_PROPERTIES: Final = (
     *("LoadState", "ActiveState", "UnitFileState", "FragmentPath", "WantedBy", "RefuseManualStart", "RefuseManualStop"),
     *("Unit", "TimersCalendar", "TimersMonotonic", "AccuracyUSec", "RandomizedDelayUSec", "Persistent"),
     *("LastTriggerUSec", "ActiveEnterTimestamp"),
 )
-_ENTRY: Final = re.compile(r"\{ (On\w+)=(.*?) ; ")
+_TIMER_ENTRY_PATTERN: Final = re.compile(r"\{ (On\w+)=(.*?) ; ")
 """One of a timer's times, such as `{ OnCalendar=*-*-* 06:00:00 ; next_elapse=… }`."""
 
 
@@ -34,7 +34,7 @@ class SystemctlError(Exception):
 
 
 class TimerState(NamedTuple):
-    """A timer as systemd has it now. Times are in ns but whole seconds, and 0 stands for never."""
+    """A timer's current properties. Times are accurate to a second, and 0 stands for never."""
 
     name: str
     properties: Mapping[str, str]
@@ -48,24 +48,24 @@ class TimerState(NamedTuple):
         return self.properties["ActiveState"] == "active"
 
     @property
-    def activated(self) -> int:
-        return _time(self.properties["ActiveEnterTimestamp"])
+    def activated(self) -> TimeNs:
+        return _parse_time(self.properties["ActiveEnterTimestamp"])
 
     @property
-    def triggered(self) -> int:
-        return _time(self.properties["LastTriggerUSec"])
+    def triggered(self) -> TimeNs:
+        return _parse_time(self.properties["LastTriggerUSec"])
 
     @property
     def events(self) -> set[str]:
-        """What it counts from besides the calendar, such as `OnBootUSec`."""
-        return {key for key, _ in _ENTRY.findall(self.properties["TimersMonotonic"])}
+        """The events from which the timer counts besides the calendar, such as `OnBootUSec`."""
+        return {key for key, _ in _TIMER_ENTRY_PATTERN.findall(self.properties["TimersMonotonic"])}
 
     def timing(self) -> Timing:
-        """Raises ValueError if its times can't be computed."""
+        """Return when the timer triggers. Raises ValueError if that can't be computed."""
         properties = self.properties
         return Timing(
             properties["Unit"],
-            tuple(parse_calendar(text) for _, text in _ENTRY.findall(properties["TimersCalendar"])),
+            tuple(parse_calendar(text) for _, text in _TIMER_ENTRY_PATTERN.findall(properties["TimersCalendar"])),
             host_zone(None, Path("/etc/localtime"), Path("/etc/timezone")),  # systemd doesn't have the agent's TZ
             sum(time_span(properties[key] or "0") for key in ("AccuracyUSec", "RandomizedDelayUSec")),
             relative=bool(self.events),
@@ -73,14 +73,14 @@ class TimerState(NamedTuple):
         )
 
 
-def _time(text: str) -> int:
+def _parse_time(text: str) -> TimeNs:
     """Read `Sat 2026-12-26 05:23:24 UTC`."""
     match = re.search(r"(\d+-\d+-\d+) (\S+) UTC", text)
     return parse_rfc3339(f"{match[1]}T{match[2]}Z") if match else 0
 
 
 class ServiceManager:
-    """The system's systemd, or with `user` that user's. Everything may raise SystemctlError and JournalError."""
+    """The system's systemd, or with `user` that user's. Any method may raise SystemctlError and JournalError."""
 
     def __init__(self, user: str) -> None:
         try:
@@ -92,25 +92,25 @@ class ServiceManager:
 
     @property
     def obeys(self) -> bool:
-        """Whether this process may start and stop its units."""
+        """Whether this process may start and stop units."""
         return os.geteuid() in (0, self._user.pw_uid if self._user else 0)
 
     def timer(self, name: str) -> TimerState:
-        return TimerState(name, self._show(name, *_OF_TIMERS))
+        return TimerState(name, self._show(name, *_TIMER_PROPERTIES))
 
-    def booted(self) -> int:
-        """Return when (ns) it has started."""
-        return _time(self._systemctl("show", "--property=UserspaceTimestamp"))
+    def booted(self) -> TimeNs:
+        """Return when this instance of systemd started."""
+        return _parse_time(self._systemctl("show", "--property=UserspaceTimestamp"))
 
     def is_running(self, service: str) -> bool:
         """Whether a run of the service is in flight, or about to start."""
-        shown = self._show(service, "SubState", "Job")
-        return shown["SubState"] not in ("dead", "failed", "exited") or shown["Job"] not in ("", "0")
+        properties = self._show(service, "SubState", "Job")
+        return properties["SubState"] not in ("dead", "failed", "exited") or properties["Job"] not in ("", "0")
 
     def is_queued(self, service: str) -> bool:
         """Whether the service has been triggered, but waits for other units."""
-        shown = self._show(service, "SubState", "Job")
-        return shown["SubState"] in ("dead", "failed") and shown["Job"] not in ("", "0")
+        properties = self._show(service, "SubState", "Job")
+        return properties["SubState"] in ("dead", "failed") and properties["Job"] not in ("", "0")
 
     def tell(self, verb: str, *units: str) -> None:
         """Enable, disable, start or stop a timer. Its service is not affected."""
@@ -121,8 +121,8 @@ class ServiceManager:
         state = f"{self._user.pw_dir}/.local/share" if self._user else "/var/lib"
         self._run("rm", "-f", "--", f"{state}/systemd/timers/stamp-{timer}")  # as the user, whose directory it is
 
-    def journal_start(self) -> int:
-        """Return the time (ns) from which the journal knows its units."""
+    def journal_start(self) -> TimeNs:
+        """Return the time from which the journal has entries of this instance of systemd."""
         return journal_start(system=self._user is None)
 
     def flush_journal(self) -> None:
@@ -130,17 +130,17 @@ class ServiceManager:
         if os.geteuid() == 0:
             self._run("journalctl", "--sync", as_user=False)
 
-    def log(self, timer: str, service: str, since: int) -> TimerLog:
-        """Return what the journal says about a timer and its service from `since` (ns) on."""
+    def log(self, timer: str, service: str, since: TimeNs) -> TimerLog:
+        """Return what the journal says about a timer and its service from `since` on."""
         if self._user is None:
             matches = [f"UNIT={timer}", f"UNIT={service}", "_PID=1", "+", f"_SYSTEMD_UNIT={service}"]
         else:
-            own = f"_UID={self._user.pw_uid}"
-            matches = [f"USER_UNIT={timer}", f"USER_UNIT={service}", own, "+", f"_SYSTEMD_USER_UNIT={service}", own]
+            uid = f"_UID={self._user.pw_uid}"
+            matches = [f"USER_UNIT={timer}", f"USER_UNIT={service}", uid, "+", f"_SYSTEMD_USER_UNIT={service}", uid]
         return TimerLog.of(read_journal(matches, since), timer, user=self._user is not None)
 
     def _show(self, unit: str, *names: str) -> Mapping[str, str]:
-        """Return a unit's properties. Those that it doesn't have are empty, and repeated ones are joined."""
+        """Return a unit's properties. Missing properties are empty, and repeated ones are joined."""
         properties: defaultdict[str, str] = defaultdict(str)
         for line in self._systemctl("show", f"--property={','.join(names)}", "--", unit).splitlines():
             name, _, value = line.partition("=")
@@ -151,6 +151,7 @@ class ServiceManager:
         return self._run("systemctl", "--no-ask-password", "--user" if self._user else "--system", *arguments)
 
     def _run(self, *command: str, as_user: bool = True) -> str:
+        # The output is parsed, so it must not depend on the agent's time zone or language.
         environment = {"PATH": os.environ.get("PATH", os.defpath), "TZ": "UTC", "LC_ALL": "C"}
         identity: dict[str, Any] = {}
         if as_user and (user := self._user):
@@ -158,22 +159,22 @@ class ServiceManager:
             if user.pw_uid != os.geteuid():
                 identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": ()}
         try:
-            done: subprocess.CompletedProcess[bytes] = subprocess.run(
+            process: subprocess.CompletedProcess[bytes] = subprocess.run(
                 command,
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
-                timeout=_TIME_LIMIT,
+                timeout=_TIMEOUT_SECONDS,
                 check=False,
                 **identity,
             )
         except OSError as error:
             raise SystemctlError(f"cannot run {command[0]}: {error.strerror}") from error
         except subprocess.TimeoutExpired as error:
-            raise SystemctlError(f"{command[0]} did not finish within {_TIME_LIMIT}s") from error
-        if done.returncode:
-            said = " ".join(done.stderr.decode(errors="replace").split())[-500:]
-            if self._user and "Failed to connect" in said:
-                said += f". If the user is logged out, run `loginctl enable-linger {self._user.pw_name}`"
-            raise SystemctlError(f"{command[0]} failed: {said}")
-        return done.stdout.decode(errors="replace")
+            raise SystemctlError(f"{command[0]} did not finish within {_TIMEOUT_SECONDS}s") from error
+        if process.returncode:
+            stderr = " ".join(process.stderr.decode(errors="replace").split())[-500:]
+            if self._user and "Failed to connect" in stderr:
+                stderr += f". If the user is logged out, run `loginctl enable-linger {self._user.pw_name}`"
+            raise SystemctlError(f"{command[0]} failed: {stderr}")
+        return process.stdout.decode(errors="replace")

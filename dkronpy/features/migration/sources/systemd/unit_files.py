@@ -1,4 +1,4 @@
-"""Reads systemd's unit files."""
+"""Parses systemd's unit files and the values of their settings, for `dkron import systemd`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
+from dkronpy.core.values.units import SECOND, DurationNs
 from dkronpy.features.migration.importer.lines import check_text
 from dkronpy.features.migration.importer.machines import HERE, Account, Machine
 
@@ -24,7 +25,7 @@ class UnitError(ValueError):
 
 
 class Setting(NamedTuple):
-    """A setting's value. `place` is its file and line."""
+    """A setting's value. `location` is its file and line."""
 
     key: str
     text: str
@@ -40,7 +41,7 @@ class Setting(NamedTuple):
 
 @dataclass
 class Unit:
-    """A unit with its drop-ins. `owner` is the user whose own systemd has it."""
+    """A unit with its drop-ins. For a unit of a user's own systemd, `owner` is that user."""
 
     name: str
     path: Path
@@ -63,7 +64,7 @@ class Unit:
 def parse_unit(text: str, source: str, unit: Unit) -> None:
     """Add the settings of a file to a unit. Raises UnitError."""
     section: dict[str, list[Setting]] | None = None
-    for number, line in _lines(text):
+    for number, line in _join_lines(text):
         place = f"{source}, line {number}"
         try:
             check_text(line)
@@ -76,8 +77,8 @@ def parse_unit(text: str, source: str, unit: Unit) -> None:
             continue
         key, equals, value = (part.strip(WHITE_SPACE) for part in line.partition("="))
         if section is None or not equals or not key:
-            why = "it is above the first [Section]" if section is None else "it is not NAME=value"
-            unit.ignored.append(f"{place}: systemd ignores {line[:60]!r}, because {why}")
+            reason = "it is above the first [Section]" if section is None else "it is not NAME=value"
+            unit.ignored.append(f"{place}: systemd ignores {line[:60]!r}, because {reason}")
         elif value:
             section.setdefault(key, []).append(Setting(key, value, place))
         else:
@@ -85,21 +86,21 @@ def parse_unit(text: str, source: str, unit: Unit) -> None:
                 section[cleared] = []
 
 
-def _lines(text: str) -> Iterator[tuple[int, str]]:
+def _join_lines(text: str) -> Iterator[tuple[int, str]]:
     """Yield numbered lines without comments. A backslash at the end joins a line with the next."""
-    begun, first = "", 0
+    joined, first = "", 0
     for number, line in enumerate(re.split("[\n\r]", text), 1):
         if line.lstrip(WHITE_SPACE)[:1] in ("#", ";"):
             continue
         first = first or number
-        begun += line
-        if (len(begun) - len(begun.rstrip("\\"))) % 2:
-            begun = begun[:-1] + " "
+        joined += line
+        if (len(joined) - len(joined.rstrip("\\"))) % 2:
+            joined = joined[:-1] + " "
             continue
-        if whole := begun.strip(WHITE_SPACE):
+        if whole := joined.strip(WHITE_SPACE):
             yield first, whole
-        begun, first = "", 0
-    if whole := begun.strip(WHITE_SPACE):
+        joined, first = "", 0
+    if whole := joined.strip(WHITE_SPACE):
         yield first, whole
 
 
@@ -107,15 +108,15 @@ def _lines(text: str) -> Iterator[tuple[int, str]]:
 #
 # Source: systemd.syntax(7), systemd.service(5) and systemd.time(7).
 
-_ESCAPES: Final = {**dict(zip("abfnrtvs", "\a\b\f\n\r\t\v ", strict=True)), "\\": "\\", '"': '"', "'": "'"}
+_ESCAPED_CHARS: Final = {**dict(zip("abfnrtvs", "\a\b\f\n\r\t\v ", strict=True)), "\\": "\\", '"': '"', "'": "'"}
 
 
 def split_words(text: str) -> list[str]:
     """Split a list into words, with quotes and escapes resolved. Raises UnitError, also for an unknown escape."""
     words: list[str] = []
-    position = _after_space(text, 0)
+    position = _skip_space(text, 0)
     while position < len(text):
-        word, position = _word(text, position, strict=True)
+        word, position = _read_word(text, position, strict=True)
         words.append(word)
     return words
 
@@ -124,28 +125,28 @@ def split_commands(text: str) -> list[list[str]]:
     """Split command lines, which a `;` as a word of its own separates, into words. Unknown escapes stay as they are, as
     in systemd. Raises UnitError."""
     commands: list[list[str]] = [[]]
-    position = _after_space(text, 0)
+    position = _skip_space(text, 0)
     while position < len(text):
-        if match := _SEMICOLON.match(text, position):
+        if match := _SEMICOLON_PATTERN.match(text, position):
             position = match.end()
             if match[1]:
                 commands[-1].append(";")
             else:
                 commands.append([])
         else:
-            word, position = _word(text, position, strict=False)
+            word, position = _read_word(text, position, strict=False)
             commands[-1].append(word)
     return [words for words in commands if words]
 
 
-_SEMICOLON: Final = re.compile(r"(\\?);(?:[ \t\n\r]+|$)")
+_SEMICOLON_PATTERN: Final = re.compile(r"(\\?);(?:[ \t\n\r]+|$)")
 
 
-def _after_space(text: str, position: int) -> int:
+def _skip_space(text: str, position: int) -> int:
     return len(text) - len(text[position:].lstrip(WHITE_SPACE))
 
 
-def _word(text: str, position: int, *, strict: bool) -> tuple[str, int]:
+def _read_word(text: str, position: int, *, strict: bool) -> tuple[str, int]:
     """Return the word at a position, and where the next one begins."""
     word = bytearray()  # because an escape can be a part of a character
     quote: str = ""
@@ -153,7 +154,7 @@ def _word(text: str, position: int, *, strict: bool) -> tuple[str, int]:
         char = text[position]
         position += 1
         if char == "\\":
-            escaped, position = _escape(text, position, strict=strict)
+            escaped, position = _read_escape(text, position, strict=strict)
             word += escaped
         elif char == quote:
             quote = ""
@@ -168,29 +169,29 @@ def _word(text: str, position: int, *, strict: bool) -> tuple[str, int]:
     if quote:
         raise UnitError(f"an opening {quote} has no closing one: add it, or write \\{quote} for the character itself")
     try:
-        return word.decode(), _after_space(text, position)
+        return word.decode(), _skip_space(text, position)
     except UnicodeDecodeError:
         raise UnitError("its escapes are not UTF-8 text") from None
 
 
-def _escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]:
+def _read_escape(text: str, position: int, *, strict: bool) -> tuple[bytes, int]:
     """Return what the escape after a backslash means, and where the text continues."""
     char = text[position : position + 1]
-    if char and char in _ESCAPES:
-        return _ESCAPES[char].encode(), position + 1
-    for lead, length, base, most in (
+    if char and char in _ESCAPED_CHARS:
+        return _ESCAPED_CHARS[char].encode(), position + 1
+    for prefix, length, base, maximum in (
         ("x", 2, 16, 255),
         ("", 3, 8, 255),
         ("u", 4, 16, 0x10FFFF),
         ("U", 8, 16, 0x10FFFF),
     ):
-        digits = text[position + len(lead) : position + len(lead) + length]
-        if text.startswith(lead, position) and re.fullmatch(rf"[0-9a-fA-F]{{{length}}}", digits):
+        digits = text[position + len(prefix) : position + len(prefix) + length]
+        if text.startswith(prefix, position) and re.fullmatch(rf"[0-9a-fA-F]{{{length}}}", digits):
             try:
                 number = int(digits, base)
-                if 0 < number <= most:
-                    code = bytes([number]) if most == 0xFF else chr(number).encode()
-                    return code, position + len(lead) + length
+                if 0 < number <= maximum:
+                    code = bytes([number]) if maximum == 0xFF else chr(number).encode()
+                    return code, position + len(prefix) + length
             except ValueError:  # such as \989 or half of a surrogate pair
                 continue
     if strict:
@@ -205,24 +206,24 @@ def bare(text: str) -> str:
     return text
 
 
-def time_span(text: str) -> int:
-    """Return a time span such as `1h 30min` in ns. Numbers without a unit are seconds. Raises UnitError."""
+def time_span(text: str) -> DurationNs:
+    """Return a time span such as `1h 30min`. Numbers without a unit are seconds. Raises UnitError."""
     rest, total = text.strip().removeprefix("+"), 0.0
     if not rest:
         raise UnitError("a time span is empty")
     while rest:
-        match = _SPAN.match(rest)
-        if match is None or match[2] not in _UNITS:
+        match = _SPAN_PATTERN.match(rest)
+        if match is None or match[2] not in _SECONDS_PER_UNIT:
             raise UnitError(f"{text!r} is not a time span: write it like 90s, 5min or 1h 30min")
-        total += float(match[1]) * _UNITS[match[2]]
+        total += float(match[1]) * _SECONDS_PER_UNIT[match[2]]
         rest = rest[match.end() :].strip()
-    if total > 3650 * _UNITS["d"]:
+    if total > 3650 * _SECONDS_PER_UNIT["d"]:
         raise UnitError(f"{text!r} is longer than ten years")
-    return round(total * 1_000_000_000)
+    return round(total * SECOND)
 
 
-_SPAN: Final = re.compile(r"(\d+(?:\.\d+)?|\.\d+)(?![\d.])\s*([a-zA-Zµμ]*)", re.ASCII)
-_UNITS: Final = {
+_SPAN_PATTERN: Final = re.compile(r"(\d+(?:\.\d+)?|\.\d+)(?![\d.])\s*([a-zA-Zµμ]*)", re.ASCII)
+_SECONDS_PER_UNIT: Final = {
     unit: seconds
     for names, seconds in (
         ("us usec µs μs", 1e-6),

@@ -1,6 +1,6 @@
 """Finds the runs of a systemd timer in the journal.
 
-The journal doesn't say who has started a service. So a start counts as the timer's if a fire was due at that time.
+The journal doesn't say who has started a service. So a start counts as the timer's if the timer was due at that time.
 
 Source: systemd.timer(5), systemd.journal-fields(7), and the journal of systemd 252."""
 
@@ -13,23 +13,23 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.migration.model.move import OUTPUT_TAIL, OldRun
 from dkronpy.features.migration.sources.journal import JournalEntry
 from dkronpy.features.migration.sources.systemd.oncalendar import Calendar
 
-_STARTING: Final = "7d4958e842da4a758f6c1cdc7b36dcc5"
-_STARTED: Final = "39f53479d3a045ac8e11786248231fbf"
-"""Also says that a service of the type `oneshot` has finished, or that a condition has kept one from starting."""
-_STOPPED: Final = "9d1aaa27d60140bd96365438aad20286"
-_SUCCEEDED: Final = "7ad2d189f7e94e70a38c781354912448"
-_FAILED: Final = "d9b373ed55a64feb8242e02dbe79a49c"
-_EXITED: Final = "98e322203f7a4ed290d09fe03c09fe15"
-_RESTARTS: Final = "5eb03494b6584870a536b337290809b3"
+_STARTING_ID: Final = "7d4958e842da4a758f6c1cdc7b36dcc5"
+_STARTED_ID: Final = "39f53479d3a045ac8e11786248231fbf"
+"""This message id is also used when a `oneshot` service has finished, or a condition has prevented a start."""
+_STOPPED_ID: Final = "9d1aaa27d60140bd96365438aad20286"
+_SUCCEEDED_ID: Final = "7ad2d189f7e94e70a38c781354912448"
+_FAILED_ID: Final = "d9b373ed55a64feb8242e02dbe79a49c"
+_EXITED_ID: Final = "98e322203f7a4ed290d09fe03c09fe15"
+_RESTART_ID: Final = "5eb03494b6584870a536b337290809b3"
 
-_SLACK: Final = 30 * SECOND
+_MAX_STARTUP_NS: Final = 30 * SECOND
 """How long a service may take to start after its timer has triggered it."""
-_LOGGED_LATE: Final = SECOND
+_MAX_LOG_DELAY_NS: Final = SECOND
 """A start that a timer has triggered just before its stop can be logged this much later."""
 
 
@@ -39,22 +39,21 @@ class Timing(NamedTuple):
     service: str
     calendars: tuple[Calendar, ...]
     zone: str
-    delay: int
-    """How late (ns) it may trigger: its accuracy and its random delay."""
+    delay: DurationNs
+    """How late the timer may trigger: the sum of its accuracy and its random delay."""
     relative: bool
-    """Whether it also counts from events, such as the last run. Then any start may be the timer's."""
+    """Whether the timer also counts from events, such as the last run. Then any start may be the timer's."""
     persistent: bool
 
     @property
-    def reach(self) -> int:
-        """How long (ns) after a fire its run may start."""
-        return self.delay + _SLACK
+    def reach(self) -> DurationNs:
+        return self.delay + _MAX_STARTUP_NS
 
-    def fires(self, after: int) -> Iterator[int]:
-        """Yield the fires after a time (ns)."""
+    def fires(self, after: TimeNs) -> Iterator[TimeNs]:
+        """Yield the timer's scheduled times after `after`."""
         return heapq.merge(*(self._fires(calendar, after) for calendar in self.calendars))
 
-    def _fires(self, calendar: Calendar, after: int) -> Iterator[int]:
+    def _fires(self, calendar: Calendar, after: TimeNs) -> Iterator[TimeNs]:
         while fires := calendar.fires(after, 200, self.zone):
             yield from fires
             after = fires[-1]
@@ -68,17 +67,17 @@ def unit_of(entry: JournalEntry, *, user: bool) -> str:
 
 @dataclass
 class TimerLog:
-    """What the journal says about a timer and its service. Times in ns."""
+    """What the journal says about a timer and its service."""
 
     runs: list[OldRun] = field(default_factory=list[OldRun])
     """The service's runs, whoever has started them. `started` is 0 if that was before the first entry."""
-    starts: list[int] = field(default_factory=list[int])
+    starts: list[TimeNs] = field(default_factory=list[TimeNs])
     """When the timer was started."""
-    stops: list[int] = field(default_factory=list[int])
+    stops: list[TimeNs] = field(default_factory=list[TimeNs])
     _invocation: str = ""
-    _restarts: bool = False
-    _places: dict[str, int] = field(default_factory=dict[str, int])
-    """For each invocation of the service, the place of its run in `runs`."""
+    _is_restarting: bool = False
+    _run_indexes: dict[str, int] = field(default_factory=dict[str, int])
+    """For each invocation of the service, the index of its run in `runs`."""
     _outputs: dict[tuple[str, ...], str] = field(default_factory=dict[tuple[str, ...], str])
     """The output by the invocations that may have written it, the likelier first."""
 
@@ -88,77 +87,78 @@ class TimerLog:
         log = cls()
         for entry in entries:
             if unit_of(entry, user=user) == timer:
-                log._add_of_timer(entry)
+                log._add_timer_entry(entry)
             elif entry.fields.get("_TRANSPORT") == "stdout":
                 log._add_output(entry, user=user)
             elif invocation := entry.fields.get("USER_INVOCATION_ID" if user else "INVOCATION_ID"):
-                log._add_of_service(entry, invocation)
+                log._add_service_entry(entry, invocation)
         log._assign_outputs()
         return log
 
-    def _add_of_timer(self, entry: JournalEntry) -> None:
-        if entry.fields.get("MESSAGE_ID") == _STARTED:
+    def _add_timer_entry(self, entry: JournalEntry) -> None:
+        if entry.fields.get("MESSAGE_ID") == _STARTED_ID:
             self.starts.append(entry.time)
-        elif entry.fields.get("MESSAGE_ID") == _STOPPED:
+        elif entry.fields.get("MESSAGE_ID") == _STOPPED_ID:
             self.stops.append(entry.time)
 
     def _add_output(self, entry: JournalEntry, *, user: bool) -> None:
-        """The journal gets a service's lines and systemd's messages by different ways, so a line can stand before the
-        start of its run, or after the start of the next. The order only counts if the line doesn't name its invocation,
-        or names that of a user's systemd, as old versions do."""
+        """Collect a line of output under the invocations that may have written it."""
+        # Output and systemd's messages reach the journal separately, so a line can come before the start of its run or
+        # after the next start. The order is only used if the line names no invocation, or that of the user's systemd
+        # itself, as in old versions.
         named = entry.fields.get("_SYSTEMD_INVOCATION_ID", "")
         writers = (named,) if named and not user else (named, self._invocation)
         self._outputs[writers] = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"[-OUTPUT_TAIL:]
 
     def _assign_outputs(self) -> None:
         for writers, text in self._outputs.items():
-            place = next((self._places[each] for each in writers if each in self._places), None)
-            if place is not None:
-                run = self.runs[place]
-                self.runs[place] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL:])
+            index = next((self._run_indexes[each] for each in writers if each in self._run_indexes), None)
+            if index is not None:
+                run = self.runs[index]
+                self.runs[index] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL:])
 
-    def _add_of_service(self, entry: JournalEntry, invocation: str) -> None:
+    def _add_service_entry(self, entry: JournalEntry, invocation: str) -> None:
         kind, message = entry.fields.get("MESSAGE_ID"), entry.fields.get("MESSAGE", "")
-        if kind == _STARTED and message.startswith("Finished "):  # all that a user's systemd says about a success
-            kind = _SUCCEEDED
+        if kind == _STARTED_ID and message.startswith("Finished "):  # all that a user's systemd says about a success
+            kind = _SUCCEEDED_ID
         if invocation != self._invocation:
             if " was skipped because " in message or message.startswith("Condition check "):
                 return
-            begun = entry.time if kind in (_STARTING, _STARTED) else 0
-            if self._restarts:  # the run keeps only the output of its last try
-                del self._places[self._invocation]
-            self.runs.append(OldRun(self.runs.pop().started if self._restarts else begun))
-            self._invocation, self._restarts = invocation, False
-            self._places[invocation] = len(self.runs) - 1
+            started = entry.time if kind in (_STARTING_ID, _STARTED_ID) else 0
+            if self._is_restarting:  # the run keeps only the output of its last try
+                del self._run_indexes[self._invocation]
+            self.runs.append(OldRun(self.runs.pop().started if self._is_restarting else started))
+            self._invocation, self._is_restarting = invocation, False
+            self._run_indexes[invocation] = len(self.runs) - 1
         run = self.runs[-1]
-        if kind == _RESTARTS:
-            self._restarts = True
-        elif kind == _EXITED and entry.fields.get("EXIT_CODE") == "exited" and run.exit_code is None:
-            self._change(exit_code=int(entry.fields.get("EXIT_STATUS", 0)))
-        elif kind == _FAILED:
-            self._change(finished=entry.time, success=False)
-        elif kind == _SUCCEEDED and run.finished is None:
-            self._change(finished=entry.time, success=True, exit_code=run.exit_code or 0)
+        if kind == _RESTART_ID:
+            self._is_restarting = True
+        elif kind == _EXITED_ID and entry.fields.get("EXIT_CODE") == "exited" and run.exit_code is None:
+            self._update_last_run(exit_code=int(entry.fields.get("EXIT_STATUS", 0)))
+        elif kind == _FAILED_ID:
+            self._update_last_run(finished=entry.time, success=False)
+        elif kind == _SUCCEEDED_ID and run.finished is None:
+            self._update_last_run(finished=entry.time, success=True, exit_code=run.exit_code or 0)
 
-    def _change(self, **fields: object) -> None:
+    def _update_last_run(self, **fields: object) -> None:
         self.runs[-1] = replace(self.runs[-1], **fields)
 
-    def last_trigger(self, booted: int) -> int:
-        """Return when a timer that is stopped now has last started its service; 0 if it did not. Unless its stop is
-        logged, it has ended with a crash before systemd has `booted`."""
+    def last_trigger(self, booted: TimeNs) -> TimeNs:
+        """Return when a timer that is now stopped last started its service, or 0. If no stop is logged, the timer is
+        assumed to have ended in a crash before the time `booted`."""
         stop = self.stops[-1] if self.stops and self.stops[-1] > max(self.starts, default=0) else booted
-        return min(max((run.started for run in self.runs if run.started <= stop + _LOGGED_LATE), default=0), stop)
+        return min(max((run.started for run in self.runs if run.started <= stop + _MAX_LOG_DELAY_NS), default=0), stop)
 
-    def scheduled(self, timing: Timing, after: int, *, active: bool) -> Iterator[OldRun]:
+    def scheduled(self, timing: Timing, after: TimeNs, *, active: bool) -> Iterator[OldRun]:
         """Yield the runs that the timer has started, with their fires. The entries begin at `after`, and `active` says
         whether the timer is active now."""
         fires = timing.fires(after)
-        coming = next(fires, None)
+        next_fire = next(fires, None)
         previous = OldRun(0)
         for run in self.runs:
             fire = None
-            while coming is not None and coming <= run.started:
-                fire, coming = coming, next(fires, None)
+            while next_fire is not None and next_fire <= run.started:
+                fire, next_fire = next_fire, next(fires, None)
             if run.started and self._active_at(run.started, otherwise=active):
                 recently = run.started - timing.reach
                 catches_up = timing.persistent and any(
@@ -171,9 +171,9 @@ class TimerLog:
                     yield run
             previous = run
 
-    def _active_at(self, time: int, *, otherwise: bool) -> bool:
-        """A timer is taken to be active before its first entry, because a machine that crashes logs no stop."""
+    def _active_at(self, time: TimeNs, *, otherwise: bool) -> bool:
+        """Whether the timer was active at a time. It counts as active before its first entry: a crash logs no stop."""
         if not self.starts and not self.stops:
             return otherwise
         started = max((start for start in self.starts if start <= time), default=0)
-        return not any(started < stop < time - _LOGGED_LATE for stop in self.stops)
+        return not any(started < stop < time - _MAX_LOG_DELAY_NS for stop in self.stops)

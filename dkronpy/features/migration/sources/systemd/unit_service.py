@@ -1,4 +1,4 @@
-"""Reads systemd's services."""
+"""Converts the service that a systemd timer starts into the command, user, environment and limits of a job."""
 
 from __future__ import annotations
 
@@ -23,22 +23,24 @@ from dkronpy.util.files.text import FormatError
 
 # ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
 
-_LINE: Final = re.compile(
+_PORTABLE_LINE_PATTERN: Final = re.compile(
     r"""[ \t]*(?:[\#;].*|([A-Za-z_][A-Za-z0-9_]*)=(?:([\w@%+=:,./-]*)|'([^']*)'|"([^"$`\\]*)")[ \t]*)?""", re.ASCII
 )
 """A comment, or a line that means the same to systemd and to a shell."""
-_COMMENT: Final = re.compile(r"^[ \t]*;", re.MULTILINE)
+_SEMICOLON_COMMENT_PATTERN: Final = re.compile(r"^[ \t]*;", re.MULTILINE)
 """The start of a comment that a shell doesn't know."""
 
 
-def _reading(path: str, text: str, *, optional: bool) -> str:
-    """Return a shell's line that reads the file with this text."""
-    place = shlex.quote(path)
-    line = f"""eval "$(sed '/^[[:blank:]]*;/d' {place} || echo exit 1)\"""" if _COMMENT.search(text) else f". {place}"
-    return f"[ ! -r {place} ] || {line}" if optional else line
+def _load_file_command(path: str, text: str, *, optional: bool) -> str:
+    """Return the shell command that loads an environment file. `text` is the file's current content."""
+    quoted_path = shlex.quote(path)
+    line = f". {quoted_path}"
+    if _SEMICOLON_COMMENT_PATTERN.search(text):
+        line = f"""eval "$(sed '/^[[:blank:]]*;/d' {quoted_path} || echo exit 1)\""""
+    return f"[ ! -r {quoted_path} ] || {line}" if optional else line
 
 
-def _text(service: Unit, path: str) -> str:
+def _read_file(service: Unit, path: str) -> str:
     """Return the text of a file on the service's machine; empty if it can't be read here. Raises UnitError."""
     try:
         return read_lines(service.machine.file(service.machine.here(path)))
@@ -52,7 +54,7 @@ def variables(text: str, path: Path) -> dict[str, str]:
     """Return the variables of a file. Raises UnitError if a shell would read it differently than systemd."""
     variables: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), 1):
-        match = _LINE.fullmatch(line)
+        match = _PORTABLE_LINE_PATTERN.fullmatch(line)
         if match is None:
             fix = "write NAME='value', which systemd and a shell read alike"
             raise UnitError(f"{path}, line {number}: jobs read this file with a shell: {fix}")
@@ -65,15 +67,15 @@ def variables(text: str, path: Path) -> dict[str, str]:
 #
 # Source: systemd.service(5) and systemd.exec(5).
 
-_KNOWN: Final = frozenset(
+_SUPPORTED_SETTINGS: Final = frozenset(
     {
         *("Type", "Environment", "EnvironmentFile", "User", "Group", "WorkingDirectory"),
         *("TimeoutStartSec", "TimeoutSec", "RuntimeMaxSec", "MemoryMax", "TimeoutStopSec"),
     }
 )
-"""The settings that have an equivalent, besides those with commands."""
-_HARMLESS: Final = frozenset({"Description", "Documentation", "SourcePath"})
-"""Settings that are only information for people."""
+"""The settings that have an equivalent in a job, besides the `Exec…` commands."""
+_DESCRIPTIVE_SETTINGS: Final = frozenset({"Description", "Documentation", "SourcePath"})
+"""Settings that are purely descriptive, so that dropping them isn't reported."""
 
 
 def add_service(draft: JobDraft, service: Unit) -> None:
@@ -82,11 +84,11 @@ def add_service(draft: JobDraft, service: Unit) -> None:
     before: list[str] = []
     if folder := service.last("Service", "WorkingDirectory").read(lambda text: bare(expand(text))):
         optional, path = folder.startswith("-"), folder.removeprefix("-")
-        place = '"$HOME"' if path == "~" else shlex.quote(path)
-        before.append(f"cd {place} || {'true' if optional else 'exit 200'}")
-    env = _environment(draft, service, expand)
-    reading, from_files = _environment_files(draft, service, expand)
-    commands = _commands(service, expand, env, from_files)
+        quoted_path = '"$HOME"' if path == "~" else shlex.quote(path)
+        before.append(f"cd {quoted_path} || {'true' if optional else 'exit 200'}")
+    env = _read_environment(draft, service, expand)
+    load_commands, from_files = _read_environment_files(draft, service, expand)
+    commands = _read_commands(service, expand, env, from_files)
     if not service.all("Service", "ExecStart") or not commands:
         raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
     for word in (word for command in commands for word in command.dropped):
@@ -94,31 +96,31 @@ def add_service(draft: JobDraft, service: Unit) -> None:
             ChangeKind.MEANING,
             f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job",
         )
-    if reading:
+    if load_commands:
         before.append("set -a")  # exports what the files set
     *first, final = commands
     for command in first:  # each may write the files for the next
-        before += [*reading, f"{command.line} || {'true' if command.optional else 'exit'}"]
-    before += reading
+        before += [*load_commands, f"{command.line} || {'true' if command.optional else 'exit'}"]
+    before += load_commands
     if final.plain and not first and not final.optional:
         config = argument_list(shlex.split(final.line), env, before=before)
     else:
         config = shell_line(f"{final.line} || true" if final.optional else final.line, env, before=before)
-    if account := _account(draft, service, expand):
+    if account := _read_account(draft, service, expand):
         config["su"] = account
-    for marks in sorted({command.privileged for command in commands if command.privileged}):
-        text = f"'{marks}' before a command disabled some of the unit's settings for it; here they all apply"
+    for prefixes in sorted({command.privileged for command in commands if command.privileged}):
+        text = f"'{prefixes}' before a command disabled some of the unit's settings for it; here they all apply"
         draft.note(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
     config["clean_env"] = "true"
-    _limits(draft, service, config)
+    _set_limits(draft, service, config)
     draft.document |= {"executor": "shell", "executor_config": config}
     if any(command.optional for command in first):  # release 0.1 wrote the same in another way
         command = config["command"].replace(" || true\n", " || true || exit\n")
         draft.former_config = {**config, "command": command}
-    report_left_out(draft, service, "Service", _KNOWN.union(_in_order(service)))
+    report_left_out(draft, service, "Service", _SUPPORTED_SETTINGS.union(_command_settings(service)))
 
 
-def _account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
+def _read_account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
     user, group = (service.last("Service", key).read(lambda text: bare(expand(text))) for key in ("User", "Group"))
     if not user and service.owner:
@@ -131,7 +133,7 @@ def _account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
     return f"{user}:{group}" if group else user
 
 
-def _environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str, str]:
+def _read_environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str, str]:
     """Return the variables of `Environment=`."""
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
@@ -143,49 +145,49 @@ def _environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str
             else:
                 ignored.append(word)
         if ignored:
-            why = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
-            draft.note(ChangeKind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {why}")
+            reason = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
+            draft.note(ChangeKind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {reason}")
     return env
 
 
-def _environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
+def _read_environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
     """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
     for setting in service.all("Service", "EnvironmentFile"):
         name = setting.read(expand)
-        shown = f"EnvironmentFile={name}"
+        label = f"EnvironmentFile={name}"
         path = name.removeprefix("-")  # which makes the file optional
         if path.startswith("/") and not re.search(r"[*?\[]", path):
-            text = _text(service, path)
-            lines.append(_reading(path, text, optional=name != path))
+            text = _read_file(service, path)
+            lines.append(_load_file_command(path, text, optional=name != path))
             known |= variables(text, service.machine.here(path))
-            draft.note(ChangeKind.MEANING, f"{shown}: each run reads it on its node with a shell, as the job's user")
+            draft.note(ChangeKind.MEANING, f"{label}: each run reads it on its node with a shell, as the job's user")
         else:
-            draft.note(ChangeKind.LEFT_OUT, f"{shown} is not imported: name one file by its whole path")
+            draft.note(ChangeKind.LEFT_OUT, f"{label} is not imported: name one file by its whole path")
     return lines, known
 
 
-def _commands(service: Unit, expand: Specifiers, env: dict[str, str], from_files: dict[str, str]) -> list[Command]:
+def _read_commands(service: Unit, expand: Specifiers, env: dict[str, str], from_files: dict[str, str]) -> list[Command]:
     """Return the service's commands in order."""
     known = {name: value for name, value in env.items() if name not in from_files}
     split = [name for name, value in from_files.items() if not splits_alike(value)]
     commands: list[Command] = []
-    for setting in (setting for key in _in_order(service) for setting in service.all("Service", key)):
+    for setting in (setting for key in _command_settings(service) for setting in service.all("Service", key)):
         if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
-            why = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
-            raise UnitError(f"{setting.place}: {why}: write the arguments here")
+            reason = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
+            raise UnitError(f"{setting.place}: {reason}: write the arguments here")
         commands += setting.read(lambda text: commands_of(text, expand, known))
     return commands
 
 
-def _in_order(service: Unit) -> tuple[str, ...]:
+def _command_settings(service: Unit) -> tuple[str, ...]:
     """Return the settings with the commands of a run. Only with Type=oneshot, ExecStartPost waits for the others."""
     after = ("ExecStartPost",) if service.last("Service", "Type").text == "oneshot" else ()
     return ("ExecStartPre", "ExecStart", *after)
 
 
-def _limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
+def _set_limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
     kind = service.last("Service", "Type", "simple").text
     if kind not in ("simple", "exec", "oneshot", "idle"):
         draft.note(
@@ -208,11 +210,11 @@ def _limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
 
 
 def report_left_out(draft: JobDraft, unit: Unit, section: str, known: frozenset[str]) -> None:
-    """Report the unit's settings that have no equivalent; those in `section` have one if they are in `known`."""
-    for name, settings in ((section, unit.sections.get(section, {})), ("Unit", unit.sections.get("Unit", {}))):
-        for key, found in settings.items():
-            if key not in known and key not in _HARMLESS and found and not key.startswith("X-"):
-                values = " ".join(setting.text for setting in found)
+    """Report the settings in `section` and in [Unit] that are not `known`, and the lines that systemd ignores."""
+    for name in (section, "Unit"):
+        for key, settings in unit.sections.get(name, {}).items():
+            if key not in known and key not in _DESCRIPTIVE_SETTINGS and settings and not key.startswith("X-"):
+                values = " ".join(setting.text for setting in settings)
                 draft.note(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
     for text in unit.ignored:
         draft.note(ChangeKind.LEFT_OUT, text)

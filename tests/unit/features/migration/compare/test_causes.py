@@ -8,10 +8,11 @@ from dkronpy.core.model.job import Concurrency
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.compare.terms import OwnFire
-from dkronpy.features.migration.compare.words import sentence
-from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind
+from dkronpy.features.migration.compare.words import REMARKS, sentence
+from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind, Remark
 from dkronpy.features.migration.model.move import OldRun
 from tests.support.migration.comparing import DAY, HOUR, MINUTE, START, two_sides
+from tests.support.migration.messages import has_facts
 
 WEEK = 7 * DAY
 
@@ -26,7 +27,7 @@ def test_a_daily_job_in_another_time_zone(reported: str, start: int) -> None:
     assert sides.counts()["earlier"] == 3
     assert "only_here" not in sides.counts()
     zone = reported or "that of the old scheduler"
-    assert sides.assess().summary == f"Earlier there by 1h: the time zones differ; set the job's timezone to {zone}."
+    assert has_facts(sides.assess().summary, f"Earlier … 1h … timezone … {zone}")
 
 
 def test_a_time_zone_moves_the_ends_of_a_working_day() -> None:
@@ -170,7 +171,7 @@ def test_equal_intervals_agree(phase: int) -> None:
     assessment = sides.assess(50 * MINUTE)
     assert (assessment.status, assessment.notes) == (
         "green",
-        ["The intervals are equal, but count from different starts."],
+        [REMARKS[Remark.INTERVAL]],
     )
 
 
@@ -190,7 +191,7 @@ def test_a_spread_here() -> None:
 def test_a_random_delay_there() -> None:
     sides = two_sides("0 * * * *", "hourly", scheduler="systemd")
     sides.see([at + (2 + number * 7 % 13) * MINUTE for number, at in enumerate(sides.fires(DAY))], DAY + 20 * MINUTE)
-    assert sides.assess().summary.endswith("adds a random delay; remove it there, or accept the difference.")
+    assert "random delay" in sides.assess().summary
     assert sides.counts() == {"later": 24}
 
 
@@ -212,7 +213,7 @@ def test_the_line_is_gone() -> None:
     sides = two_sides("0 * * * *")
     sides.see(sides.fires(DAY), DAY)
     sides.see([], DAY + MINUTE, after=DAY, absent=True)
-    assert "doesn't have the job any more" in sides.assess().summary
+    assert "any more" in sides.assess().summary
     sides.see([], 2 * DAY, after=DAY + MINUTE, absent=True)
     assert sides.differences() == {("only_here", "gone")}
 

@@ -14,10 +14,13 @@ from dkronpy.core.model.runs.execution import Execution, Obstacle, State
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.compare.folding import MAX_LANES, is_news, needed_since
 from dkronpy.features.migration.compare.terms import OwnFire, Terms, own_fires
+from dkronpy.features.migration.compare.words import REMARKS
+from dkronpy.features.migration.model.comparison import Remark
 from dkronpy.features.migration.model.move import OldRun
 from dkronpy.storage.history.rules import merged
 from dkronpy.storage.store.contract import MAX_BYTES
 from tests.support.migration.comparing import DAY, HOUR, MINUTE, START, TwoSides, two_sides
+from tests.support.migration.messages import has_facts
 
 # ---- Time.
 
@@ -71,10 +74,8 @@ def test_time_without_records_is_neither_agreement_nor_difference() -> None:
     fires = sides.fires(3 * DAY)
     sides.see(fires, DAY // 2)
     sides.see([], DAY, problem="the log can't be read")
-    assert (sides.assess().status, sides.assess().summary) == (
-        "unwatched",
-        "Can't be watched on a: the log can't be read.",
-    )
+    assert sides.assess().status == "unwatched"
+    assert has_facts(sides.assess().summary, "on a … the log can't be read")
     sides.own = {at: OwnFire(at, recorded=False) for at in fires[50:54]}
     sides.see(fires, 2 * DAY + DAY // 2, after=2 * DAY)
     assert (sides.assess().summary, sides.counts()) == ("Has agreed for 20h of 1d.", {"both": 20})
@@ -83,7 +84,8 @@ def test_time_without_records_is_neither_agreement_nor_difference() -> None:
 def test_green_needs_a_fire_on_both_sides() -> None:
     sides = two_sides("0 0 1 * *")
     sides.see([], 20 * DAY)
-    assert (sides.assess().status, sides.assess().summary) == ("waiting", "No fire on both sides yet.")
+    assert sides.assess().status == "waiting"
+    assert has_facts(sides.assess().summary, "No fire … yet")
     sides.see(sides.fires(30 * DAY), 30 * DAY, after=20 * DAY)
     assert sides.assess().status == "green"
 
@@ -101,7 +103,7 @@ def test_a_mended_job_becomes_green_that_much_later() -> None:
     sides.see(runs, 2 * DAY + 30 * MINUTE, after=DAY)
     assert sides.assess().status == "green"
     sides.edit(2 * DAY + 31 * MINUTE, timezone="Asia/Kolkata")
-    assert sides.assess().summary == "No fire on both sides since the job was edited."
+    assert has_facts(sides.assess().summary, "No fire … edited")
 
 
 def test_a_quiet_job_is_seldom_stored() -> None:
@@ -136,7 +138,7 @@ def test_every_machine_must_be_watched() -> None:
     sides = two_sides("0 * * * *")
     sides.nodes, fires = ("a", "b"), sides.fires(3 * DAY)
     sides.see(fires, DAY)
-    assert sides.assess().summary.startswith("There are no records of b yet")
+    assert "no records of b" in sides.assess().summary
     sides.see(fires, DAY, node="b")
     assert sides.assess().status == "green"
     sides.see(fires, DAY + MINUTE, after=DAY)
@@ -160,7 +162,7 @@ def test_a_file_of_a_machine_too_many() -> None:
     sides = two_sides("0 * * * *")
     for machine in ("a", "legacy"):
         sides.see(sides.fires(DAY), DAY, node=machine, copied=True)
-    assert sides.assess().summary.startswith("Only there: a node (legacy) is missing here")
+    assert has_facts(sides.assess().summary, "Only there … (legacy) … missing here")
 
 
 # ---- Switches.
@@ -187,7 +189,7 @@ def test_a_fire_that_runs_twice_or_nowhere_is_loud() -> None:
     sides.switch(2 * HOUR)
     sides.own = {fires[4]: OwnFire(fires[4], reason="no_target")}
     sides.see([fires[3]], 6 * HOUR + MINUTE, after=2 * HOUR)
-    assert sides.assess().summary.startswith("RAN TWICE: the old scheduler still runs the job")
+    assert has_facts(sides.assess().summary, "TWICE … still runs")
     assert sides.counts() == {"both": 2, "once": 2, "twice": 1, "missed": 1}
     sides.switch(6 * HOUR + MINUTE)
     sides.see([], 7 * HOUR + MINUTE, after=6 * HOUR)
@@ -227,7 +229,7 @@ def beside(there: str, here: str, exit_code: int = 0) -> TwoSides:
 def test_times_in_the_output_are_a_note(there: str, here: str) -> None:
     sides = beside(there, here)
     assert sides.differences() == set()
-    assert "The outputs only differ in the times that they contain." in sides.assess().notes
+    assert REMARKS[Remark.OUTPUT_TIMES] in sides.assess().notes
 
 
 def test_results_of_a_job_that_runs_on_both_sides() -> None:

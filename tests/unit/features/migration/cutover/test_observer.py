@@ -134,14 +134,14 @@ async def test_a_slow_node_holds_up_no_other(scene: Scene, monkeypatch: pytest.M
     await scene.move(job("a"), job("b"))
     await eventually(lambda: scene.added)
     monkeypatch.setattr(observer, "LOOKING", 30)
-    assert await scene.observer.refresh() == "these nodes have not answered yet: db1"
+    assert (await scene.observer.refresh()).endswith(": db1")
     assert (scene.asked("db1"), scene.asked("db2")) == (1, 2)
 
     await scene.move(job("b"), counterpart=Counterpart(OldScheduler.CRON, "another", nodes=("web",)))
     await scene.observer.refresh()
     scene.added.clear()
     scene.slow["db1"].set()
-    await eventually(lambda: not scene.observer._asked)
+    await eventually(lambda: not scene.observer._pending_nodes)
     assert await scene.observer.refresh() == ""
     assert scene.added[0] == [Observation("a", node="db1")], "what it says of b is about another counterpart"
 

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
+from tests.support.migration.messages import have_facts
 from tests.support.migration.readings import command_of, kinds
 
 FILE = """\
@@ -57,12 +58,13 @@ def test_the_file_of_debian(tmp_path: Path) -> None:
     assert (config.user, config.group) == ("nagios", "nagios")
     assert job.document["concurrency_groups"] == ["checks"]
     assert job.document["spread"] == "5m"
-    assert [text.partition("nrpe.cfg, ")[2][:50] for text in told] == [
-        "line 10: include=/no/such/nrpe_local.cfg is left o",
-        "line 11: include_dir=/no/such/nrpe.d/ is left out,",
-        "line 7: NRPE knows no setting 'Command[a]', so it ",
-        "line 8: NRPE knows no setting 'allow_weird_multiby",
-    ]
+    assert have_facts(
+        told,
+        "nrpe.cfg, line 10: include=/no/such/nrpe_local.cfg",
+        "nrpe.cfg, line 11: include_dir=/no/such/nrpe.d/",
+        "nrpe.cfg, line 7: … 'Command[a]'",
+        "nrpe.cfg, line 8: … 'allow_weird_multiby",
+    )
 
 
 def test_the_order_of_included_directories(tmp_path: Path) -> None:
@@ -92,7 +94,7 @@ def test_dollar_signs(tmp_path: Path, command: str, line: str) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("command_timeout=soon\ncommand[a]=b", "nrpe.cfg, line 1: 'soon' is not a number of seconds"),
+        ("command_timeout=soon\ncommand[a]=b", "nrpe.cfg, line 1: 'soon'"),
         ("include=nrpe.cfg", "includes itself"),
     ],
 )

@@ -1,4 +1,4 @@
-"""The formats of hashicorp/raft: entries of the log, the servers of a cluster, and snapshots with Dkron's records."""
+"""Parses the log entries and snapshots of hashicorp/raft, in which Dkron 2 to 4 keeps its jobs and executions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO, Final
 
 import msgspec
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.sources.dkron.data.records import YEAR_ONE, fields
 from dkronpy.util.files import bolt
 
@@ -18,17 +18,19 @@ if TYPE_CHECKING:
 
 # ---- The log: a BoltDB file with entries in MessagePack.
 
-COMMAND, CONFIGURATION = 0, 5
-"""Kinds of entries. The others are Raft's own business."""
-_VOTER: Final = 0
-_NIL: Final = msgspec.Raw(b"\xc0")
-_HEAD_SIZES: Final = {0xC4: 2, 0xD9: 2, 0xC5: 3, 0xDA: 3, 0xC6: 5, 0xDB: 5}
-_GO_TIME: Final = struct.Struct(">xqi")  # version, seconds since the year 1, ns; the zone follows
+COMMAND: Final = 0
+CONFIGURATION: Final = 5
+"""Only these two types of entries matter for an import."""
+_VOTER_SUFFRAGE: Final = 0
+_MSGPACK_NIL: Final = msgspec.Raw(b"\xc0")
+_HEADER_BYTES: Final = {0xC4: 2, 0xD9: 2, 0xC5: 3, 0xDA: 3, 0xC6: 5, 0xDB: 5}
+"""The header sizes of MessagePack's strings and binaries, by their first byte."""
+_GO_TIME_FORMAT: Final = struct.Struct(">xqi")  # version, seconds since the year 1, ns; the zone follows
 
 
 class RaftServer(msgspec.Struct, rename="pascal"):
     id: str = msgspec.field(name="ID")
-    suffrage: int = _VOTER
+    suffrage: int = _VOTER_SUFFRAGE
 
 
 class RaftServers(msgspec.Struct, rename="pascal"):
@@ -36,7 +38,7 @@ class RaftServers(msgspec.Struct, rename="pascal"):
 
     @property
     def voters(self) -> tuple[str, ...]:
-        return tuple(server.id for server in self.servers or () if server.suffrage == _VOTER)
+        return tuple(server.id for server in self.servers or () if server.suffrage == _VOTER_SUFFRAGE)
 
 
 class RaftEntry(msgspec.Struct, rename="pascal"):
@@ -44,20 +46,20 @@ class RaftEntry(msgspec.Struct, rename="pascal"):
     term: int
     type: int
     # Go writes bytes as MessagePack's strings, which are not UTF-8 then.
-    data: msgspec.Raw = _NIL
-    appended_at: msgspec.Raw = _NIL
+    data: msgspec.Raw = _MSGPACK_NIL
+    appended_at: msgspec.Raw = _MSGPACK_NIL
 
     @property
     def content(self) -> bytes:
-        return _bytes(self.data)
+        return _unpack_bytes(self.data)
 
     @property
-    def time(self) -> int:
-        """When the leader wrote it (ns); 0 before Dkron 3.1.7."""
-        packed = _bytes(self.appended_at)
+    def time(self) -> TimeNs:
+        """The time at which the leader wrote the entry; 0 before Dkron 3.1.7."""
+        packed = _unpack_bytes(self.appended_at)
         if len(packed) not in (15, 16):
             return 0
-        seconds, nanos = _GO_TIME.unpack_from(packed)
+        seconds, nanos = _GO_TIME_FORMAT.unpack_from(packed)
         time = (seconds + YEAR_ONE) * SECOND + nanos
         return time if 0 < time < 1 << 63 else 0
 
@@ -66,13 +68,13 @@ class RaftEntry(msgspec.Struct, rename="pascal"):
         return msgspec.msgpack.decode(self.content, type=RaftServers)
 
 
-def _bytes(raw: msgspec.Raw) -> bytes:
+def _unpack_bytes(raw: msgspec.Raw) -> bytes:
     packed = memoryview(raw)
-    return bytes(packed[_HEAD_SIZES.get(packed[0], 1) :])
+    return bytes(packed[_HEADER_BYTES.get(packed[0], 1) :])
 
 
-def log_entries(data: bytes | mmap, after: int) -> Iterator[RaftEntry]:
-    """Yield the entries behind an index, in order. Raises ValueError."""
+def log_entries(data: bytes | mmap, after: TimeNs) -> Iterator[RaftEntry]:
+    """Yield the entries after an index, in order. Raises ValueError."""
     for path, value in bolt.entries(data):
         if path[0] == b"logs" and (index := int.from_bytes(path[-1])) > after:
             try:
@@ -83,9 +85,9 @@ def log_entries(data: bytes | mmap, after: int) -> Iterator[RaftEntry]:
 
 # ---- Snapshots: meta.json, and state.bin with the keys and values.
 
-_CHUNK: Final = 1 << 16
+_XZ_CHUNK_BYTES: Final = 1 << 16
 """The most that a chunk of an xz stream can hold."""
-_XZ_HEAD: Final = 24
+_XZ_HEADER_BYTES: Final = 24
 """The size of the headers of an xz stream and its first block."""
 
 
@@ -101,9 +103,9 @@ class SnapshotMeta(msgspec.Struct, rename="pascal"):
         import lzma  # some builds of Python lack it, and they must still be able to start an agent
 
         checker = lzma.LZMADecompressor(lzma.FORMAT_XZ)
-        checker.decompress(lzma.compress(b"x", check=lzma.CHECK_CRC64, preset=0)[:_XZ_HEAD])
+        checker.decompress(lzma.compress(b"x", check=lzma.CHECK_CRC64, preset=0)[:_XZ_HEADER_BYTES])
         size = 0
-        while chunk := state.read(_CHUNK):
+        while chunk := state.read(_XZ_CHUNK_BYTES):
             checker.decompress(b"\1" + (len(chunk) - 1).to_bytes(2) + chunk)
             size += 3 + len(chunk)
         try:
@@ -123,26 +125,27 @@ def snapshot_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
 
 
 def _buntdb_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
-    """Since Dkron 2.1: commands in Redis's protocol, `set KEY VALUE`, perhaps with a time to live."""
+    """Read the format of Dkron 2.1 and later: `set KEY VALUE` in Redis's protocol, perhaps with a time to live."""
     while line := state.readline(32):
-        words = [_exactly(state, _count(state.readline(32), b"$") + 2)[:-2] for _ in range(_count(line, b"*"))]
+        count = _parse_length(line, b"*")
+        words = [_read_exactly(state, _parse_length(state.readline(32), b"$") + 2)[:-2] for _ in range(count)]
         if len(words) < 3 or words[0] != b"set":
             raise ValueError(f"it has an unknown command before byte {state.tell()}")
         yield words[1], words[2]
 
 
-def _count(line: bytes, mark: bytes) -> int:
+def _parse_length(line: bytes, mark: bytes) -> int:
     if not line.startswith(mark) or not line[1:].strip().isdigit():
         raise ValueError(f"it has {line!r} in place of a length")
     return int(line[1:])
 
 
 def _badger_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
-    """Dkron 2.0: lists in protobuf, each after its size. The versions of a key follow each other, newest first, and a
-    deleted key has no value."""
+    """Read the format of Dkron 2.0: protobuf lists, each preceded by its size. The versions of a key are adjacent,
+    newest first, and a deleted key has no value."""
     last = None
     while head := state.read(8):
-        for _, pair in fields(_exactly(state, int.from_bytes(head, "little"))):
+        for _, pair in fields(_read_exactly(state, int.from_bytes(head, "little"))):
             parts = dict(fields(pair)) if isinstance(pair, bytes) else {}
             key, value = parts.get(1), parts.get(2)
             if key != last and isinstance(key, bytes) and isinstance(value, bytes) and value:
@@ -150,7 +153,7 @@ def _badger_pairs(state: BinaryIO) -> Iterator[tuple[bytes, bytes]]:
             last = key
 
 
-def _exactly(state: BinaryIO, size: int) -> bytes:
+def _read_exactly(state: BinaryIO, size: int) -> bytes:
     data = state.read(size) if size < 1 << 31 else b""
     if len(data) != size:
         raise ValueError("it ends in the middle of a record")

@@ -1,4 +1,4 @@
-"""Dkron's jobs and executions as it stores them, and as its API shows them.
+"""Decodes the jobs and executions in Dkron's Raft data, and converts them to the JSON of Dkron's API.
 
 Commands in the log are protobuf messages. So are the values in snapshots until Dkron 3.1, which writes the same
 messages as JSON. Fields have only been added since 2.0, and their numbers have never changed.
@@ -12,44 +12,46 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 import msgspec
 
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 if TYPE_CHECKING:
     from dkronpy.features.migration.importer.dump import Json
 
 # ---- Protobuf's wire format.
 
-_VARINT, _LENGTH = 0, 2
-_FIXED_SIZES: Final = {1: 8, 5: 4}
+_VARINT_TYPE, _LENGTH_DELIMITED_TYPE = 0, 2
+_FIXED_TYPE_BYTES: Final = {1: 8, 5: 4}
 
 
 def fields(message: bytes) -> Iterator[tuple[int, int | bytes]]:
     """Yield the numbers and values of a message's fields. Raises ValueError."""
-    at = 0
-    while at < len(message):
-        tag, at = _varint(message, at)
+    offset = 0
+    while offset < len(message):
+        tag, offset = _read_varint(message, offset)
         kind = tag & 7
-        if kind == _VARINT:
-            value, at = _varint(message, at)
-            yield tag >> 3, value - (value >> 63 << 64)
+        if kind == _VARINT_TYPE:
+            value, offset = _read_varint(message, offset)
+            yield tag >> 3, value - (value >> 63 << 64)  # a signed 64-bit number
             continue
-        if kind != _LENGTH and kind not in _FIXED_SIZES:
+        if kind != _LENGTH_DELIMITED_TYPE and kind not in _FIXED_TYPE_BYTES:
             raise ValueError(f"field {tag >> 3} has the unknown type {kind}")
-        size, at = _varint(message, at) if kind == _LENGTH else (_FIXED_SIZES[kind], at)
-        if at + size > len(message):
+        size, offset = (
+            _read_varint(message, offset) if kind == _LENGTH_DELIMITED_TYPE else (_FIXED_TYPE_BYTES[kind], offset)
+        )
+        if offset + size > len(message):
             raise ValueError(f"field {tag >> 3} is cut off")
-        yield tag >> 3, message[at : at + size]
-        at += size
+        yield tag >> 3, message[offset : offset + size]
+        offset += size
 
 
-def _varint(message: bytes, at: int) -> tuple[int, int]:
+def _read_varint(message: bytes, offset: int) -> tuple[int, int]:
     """Return a number, and where it ends."""
     value = shift = 0
-    for byte in message[at : at + 10]:
+    for byte in message[offset : offset + 10]:
         value |= (byte & 0x7F) << shift
         shift += 7
         if byte < 0x80:
-            return value, at + shift // 7
+            return value, offset + shift // 7
     raise ValueError("a number is cut off")
 
 
@@ -61,10 +63,10 @@ def field(message: bytes, number: int) -> bytes:
     return value
 
 
-_Reader = Callable[[Any], Any]
+_FieldReader = Callable[[Any], Any]
 
 
-def _message(names: Mapping[int, tuple[str, _Reader]]) -> _Reader:
+def _message_reader(names: Mapping[int, tuple[str, _FieldReader]]) -> _FieldReader:
     """Return a reader that turns a message into the object that Go writes for it in JSON."""
 
     def read(message: bytes) -> Json:
@@ -85,56 +87,56 @@ def _message(names: Mapping[int, tuple[str, _Reader]]) -> _Reader:
     return read
 
 
-def _text(value: bytes) -> str:
+def _read_text(value: bytes) -> str:
     return str(value, "utf-8", "replace")
 
 
-def _map(reader: _Reader) -> _Reader:
-    return lambda item: {_text(field(item, 1)): reader(field(item, 2))}
+def _map_reader(reader: _FieldReader) -> _FieldReader:
+    return lambda item: {_read_text(field(item, 1)): reader(field(item, 2))}
 
 
-_TEXTS: Final = _map(_text)
-_TIME: Final = _message({1: ("seconds", int), 2: ("nanos", int)})
-_OPTIONAL_TIME: Final = _message({1: ("has_value", bool), 2: ("time", _TIME)})
-_JOB: Final = _message(
+_TEXT_MAP_READER: Final = _map_reader(_read_text)
+_TIME_READER: Final = _message_reader({1: ("seconds", int), 2: ("nanos", int)})
+_OPTIONAL_TIME_READER: Final = _message_reader({1: ("has_value", bool), 2: ("time", _TIME_READER)})
+_JOB_READER: Final = _message_reader(
     {
-        1: ("name", _text),
-        2: ("timezone", _text),
-        3: ("schedule", _text),
-        7: ("owner", _text),
-        8: ("owner_email", _text),
+        1: ("name", _read_text),
+        2: ("timezone", _read_text),
+        3: ("schedule", _read_text),
+        7: ("owner", _read_text),
+        8: ("owner_email", _read_text),
         9: ("success_count", int),
         10: ("error_count", int),
         11: ("disabled", bool),
-        12: ("tags", _TEXTS),
+        12: ("tags", _TEXT_MAP_READER),
         13: ("retries", int),
-        14: ("dependent_jobs", lambda name: [_text(name)]),
-        15: ("parent_job", _text),
-        16: ("concurrency", _text),
-        17: ("executor", _text),
-        18: ("executor_config", _TEXTS),
-        19: ("status", _text),
-        20: ("metadata", _TEXTS),
-        23: ("next", _TIME),
-        24: ("displayname", _text),
-        25: ("last_success", _OPTIONAL_TIME),
-        26: ("last_error", _OPTIONAL_TIME),
-        27: ("processors", _map(_message({1: ("config", _TEXTS)}))),
+        14: ("dependent_jobs", lambda name: [_read_text(name)]),
+        15: ("parent_job", _read_text),
+        16: ("concurrency", _read_text),
+        17: ("executor", _read_text),
+        18: ("executor_config", _TEXT_MAP_READER),
+        19: ("status", _read_text),
+        20: ("metadata", _TEXT_MAP_READER),
+        23: ("next", _TIME_READER),
+        24: ("displayname", _read_text),
+        25: ("last_success", _OPTIONAL_TIME_READER),
+        26: ("last_error", _OPTIONAL_TIME_READER),
+        27: ("processors", _map_reader(_message_reader({1: ("config", _TEXT_MAP_READER)}))),
         28: ("ephemeral", bool),
-        29: ("expires_at", _OPTIONAL_TIME),
-        30: ("starts_at", _OPTIONAL_TIME),
+        29: ("expires_at", _OPTIONAL_TIME_READER),
+        30: ("starts_at", _OPTIONAL_TIME_READER),
     }
 )
-_EXECUTION: Final = _message(
+_EXECUTION_READER: Final = _message_reader(
     {
-        1: ("job_name", _text),
+        1: ("job_name", _read_text),
         2: ("success", bool),
         3: ("output", lambda output: output),
-        4: ("node_name", _text),
+        4: ("node_name", _read_text),
         5: ("group", int),
         6: ("attempt", int),
-        7: ("started_at", _TIME),
-        8: ("finished_at", _TIME),
+        7: ("started_at", _TIME_READER),
+        8: ("finished_at", _TIME_READER),
     }
 )
 
@@ -142,15 +144,15 @@ _EXECUTION: Final = _message(
 
 YEAR_ONE: Final = -62_135_596_800
 """Go's zero time, which means "never", in seconds since the epoch."""
-_YEAR_10000: Final = 253_402_300_800
+_YEAR_10000_SECONDS: Final = 253_402_300_800
 
 
 class GoTime(msgspec.Struct, frozen=True, order=True):
-    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE, lt=_YEAR_10000)] = 0
+    seconds: Annotated[int, msgspec.Meta(ge=YEAR_ONE, lt=_YEAR_10000_SECONDS)] = 0
     nanos: Annotated[int, msgspec.Meta(ge=0, lt=SECOND)] = 0
 
     @property
-    def ns(self) -> int:
+    def ns(self) -> TimeNs:
         return self.seconds * SECOND + self.nanos
 
 
@@ -233,7 +235,7 @@ class DkronExecution(msgspec.Struct):
             **msgspec.structs.asdict(self),
             "started_at": rfc3339(self.started_at.ns),
             "finished_at": rfc3339(self.finished_at.ns),
-            "output": _text(self.output),
+            "output": _read_text(self.output),
         }
 
 
@@ -245,6 +247,6 @@ def decode(value: bytes, kind: type[_Record]) -> _Record:
     try:
         if value.startswith(b"{"):  # as protobuf, this would begin a group, which Dkron's messages don't have
             return msgspec.json.decode(value, type=kind)
-        return msgspec.convert((_JOB if kind is DkronJob else _EXECUTION)(value), kind)
+        return msgspec.convert((_JOB_READER if kind is DkronJob else _EXECUTION_READER)(value), kind)
     except (msgspec.DecodeError, TypeError, RecursionError) as error:  # TypeError: a number in place of a text
         raise ValueError(str(error)) from error

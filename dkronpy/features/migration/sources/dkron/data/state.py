@@ -1,4 +1,5 @@
-"""Carries out the commands in Dkron's log as its servers do. The log also has the commands that they rejected."""
+"""Rebuilds Dkron's jobs and executions by applying the commands in its Raft log as Dkron's servers do. The log also
+contains the commands that they rejected, so their checks are repeated here."""
 
 from __future__ import annotations
 
@@ -6,7 +7,7 @@ from collections import defaultdict
 from enum import IntEnum
 from typing import Final
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.migration.importer.dump import Dialect, Dump, Json
 from dkronpy.features.migration.sources.dkron.data.records import (
     NEVER,
@@ -17,10 +18,10 @@ from dkronpy.features.migration.sources.dkron.data.records import (
     decode,
     field,
 )
+from dkronpy.features.migration.sources.dkron.importer import run_status
 from dkronpy.features.migration.sources.dkron.schedules import fires
 
 MAX_EXECUTIONS: Final = 100
-"""How many executions Dkron keeps of each job."""
 
 
 class DkronCommand(IntEnum):
@@ -40,24 +41,23 @@ class DkronState:
         self._jobs: dict[str, DkronJob] = {}
         self._executions: defaultdict[str, dict[str, DkronExecution]] = defaultdict(dict)
         """By job and key. The job need not exist: it can be deleted while an execution starts."""
-        self._scheduled: dict[str, int] = {}
-        """When jobs got their schedules (ns); 0 if the log does not say."""
-        self._badger = False
+        self._scheduled_at: dict[str, TimeNs] = {}
+        """The time at which each job got its schedule; 0 if the log does not say."""
+        self._is_version_2_0 = False
         """Whether the snapshot is from Dkron 2.0, whose keys have slashes."""
 
     def load(self, key: bytes, value: bytes) -> None:
-        """Add a record of a snapshot. Ignores others than jobs and executions, such as statistics and Pro's tokens.
-        Raises ValueError."""
+        """Add a snapshot's record if it is a job or an execution. Raises ValueError."""
         if key.startswith((b"jobs:", b"jobs/")):
             job = decode(value, DkronJob)
             self._jobs[job.name] = job
-            self._badger = key.startswith(b"jobs/")
+            self._is_version_2_0 = key.startswith(b"jobs/")
         elif key.startswith((b"executions:", b"executions/")):
             self._store(decode(value, DkronExecution))
 
-    def apply(self, command: bytes, time: int) -> None:
-        """Carry out a command that was written at `time` (ns, or 0). Ignores unknown ones, as Dkron does with those of
-        Pro. Raises ValueError."""
+    def apply(self, command: bytes, time: TimeNs) -> None:
+        """Apply a command that was written at `time` (0 if unknown). Unknown commands are ignored, as Dkron ignores
+        those of Dkron Pro. Raises ValueError."""
         if not command:
             raise ValueError("the command is empty")
         message = command[1:]
@@ -75,22 +75,22 @@ class DkronState:
             case _:
                 pass
 
-    def drain(self, written: int) -> Dump:
+    def drain(self, written: TimeNs) -> Dump:
         """Return the jobs and executions, and forget the latter, so that no output is in memory twice. `written` is
-        when Dkron last wrote (ns)."""
+        when Dkron last wrote."""
         jobs: list[Json] = []
         executions: dict[str, tuple[Json, ...]] = {}
         for name, job in sorted(self._jobs.items()):
             if job.next == NEVER:
-                job.next = _first_fire(job, self._scheduled.get(name) or written)
+                job.next = _first_fire(job, self._scheduled_at.get(name) or written)
             jobs.append(job.shown())
-            kept = self._executions.pop(name, {})
-            executions[name] = tuple(kept.pop(key).shown() for key in sorted(kept, reverse=True))
+            by_key = self._executions.pop(name, {})
+            executions[name] = tuple(by_key.pop(key).shown() for key in sorted(by_key, reverse=True))
         return Dump(tuple(jobs), executions)
 
     # ---- Jobs.
 
-    def _set_job(self, job: DkronJob, time: int) -> None:
+    def _set_job(self, job: DkronJob, time: TimeNs) -> None:
         # The API checks everything else before it writes to the log.
         if not job.name or job.parent_job == job.name or (job.parent_job and job.parent_job not in self._jobs):
             return
@@ -105,7 +105,7 @@ class DkronState:
         if job.schedule == old.schedule:
             job.next = max(job.next, old.next)
         else:
-            job.next, self._scheduled[job.name] = NEVER, time
+            job.next, self._scheduled_at[job.name] = NEVER, time
         self._jobs[job.name] = job
         if job.parent_job != old.parent_job:
             self._leave_parent(old)
@@ -119,7 +119,8 @@ class DkronState:
         del self._jobs[name]
         self._leave_parent(job)
         # Since 2.1, Dkron also deletes the executions of all jobs whose names begin with this one.
-        for other in [name] if self._badger else [other for other in self._executions if other.startswith(name)]:
+        names = [name] if self._is_version_2_0 else [other for other in self._executions if other.startswith(name)]
+        for other in names:
             self._executions.pop(other, None)
 
     def _leave_parent(self, job: DkronJob) -> None:
@@ -137,41 +138,40 @@ class DkronState:
     # ---- Executions.
 
     def _store(self, execution: DkronExecution) -> None:
-        kept = self._executions[execution.job_name]
-        old = kept.get(execution.key)
+        by_key = self._executions[execution.job_name]
+        old = by_key.get(execution.key)
         if old is None or old.finished_at.seconds <= execution.finished_at.seconds:
-            kept[execution.key] = execution
+            by_key[execution.key] = execution
 
     def _set_execution(self, execution: DkronExecution) -> None:
         self._store(execution)
-        kept = self._executions[execution.job_name]
-        while len(kept) > MAX_EXECUTIONS:
-            del kept[min(kept.values(), key=lambda other: other.started_at).key]
+        by_key = self._executions[execution.job_name]
+        while len(by_key) > MAX_EXECUTIONS:
+            del by_key[min(by_key.values(), key=lambda other: other.started_at).key]
 
     def _finish(self, execution: DkronExecution) -> None:
         job = self._jobs.get(execution.job_name)
         if job is None:
             return
-        kept = self._executions[job.name]
-        # Dkron goes on while it writes a snapshot, so that can already have a result that the log has behind it.
-        old = kept.get(execution.key)
-        new = old is None or old.finished_at != execution.finished_at
+        by_key = self._executions[job.name]
+        # Dkron keeps working while it writes a snapshot, so the snapshot may already have this result.
+        old = by_key.get(execution.key)
+        is_new = old is None or old.finished_at != execution.finished_at
         self._store(execution)
         finished = OptionalTime(has_value=True, time=execution.finished_at)
-        if new and execution.success:
+        if is_new and execution.success:
             job.success_count, job.last_success = job.success_count + 1, finished
-        elif new:
+        elif is_new:
             job.error_count, job.last_error = job.error_count + 1, finished
-        ends = {other.success for other in kept.values() if other.group == execution.group}
-        job.status = "partially_failed" if len(ends) > 1 else "failed" if ends == {False} else "success"
+        job.status = run_status({other.success for other in by_key.values() if other.group == execution.group})
 
 
-def _first_fire(job: DkronJob, after: int) -> GoTime:
-    """Return the `next` of a job that has not run since it got its schedule, which the log does not have."""
+def _first_fire(job: DkronJob, after: TimeNs) -> GoTime:
+    """Compute the `next` time of a job that has not run since it got its schedule. The log doesn't have that time."""
     if job.starts_at and job.starts_at.has_value and job.starts_at.time.ns > after:
         return job.starts_at.time
     try:
         times = fires(job.schedule, job.timezone, Dialect.V4, job=job.name, after=after, count=1)
-    except ValueError:  # it has a parent instead, or the import reports the schedule
+    except ValueError:  # the job has a parent instead, or an invalid schedule that the import reports
         return NEVER
     return GoTime(*divmod(times[0], SECOND)) if times else NEVER

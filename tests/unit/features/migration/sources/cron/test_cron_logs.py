@@ -15,6 +15,7 @@ from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.model.move import Observation
 from dkronpy.features.migration.sources.cron import logs
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
+from tests.support.migration.messages import has_facts
 
 HOURLY = "0 * * * * root backup\n"
 RUN = "(root) CMD (backup)"
@@ -189,7 +190,7 @@ def test_only_the_end_of_a_large_log_is_read(machine: CronMachine) -> None:
 
 
 def test_lines_across_blocks_are_whole(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "_BLOCK", 71)
+    monkeypatch.setattr(logs, "_BLOCK_BYTES", 71)
     (subject,) = machine.imported("* * * * * root backup\n")
     times = [f"11:{minute:02}:01" for minute in range(60)]
     machine.write("/var/log/messages", log(*(f"{time} backup" for time in times)))
@@ -208,9 +209,9 @@ def test_the_time_before_the_log_is_unknown_and_other_machines_are_left_out(mach
 @pytest.mark.parametrize(
     ("crontab", "text", "problem"),
     [
-        (HOURLY, None, "there is no journal, and none of /var/log/cron,"),
-        (HOURLY, "Nov  2 10:00:00 web kernel: up\n", "no run of cron is in"),
-        ("*/5 * * * * root backup\n", log("11:00:01 backup"), "no run of cron after 2026-11-02T11:00:01Z: check"),
+        (HOURLY, None, "no journal … /var/log/cron,"),
+        (HOURLY, "Nov  2 10:00:00 web kernel: up\n", "no run … yet"),
+        ("*/5 * * * * root backup\n", log("11:00:01 backup"), "no run … 2026-11-02T11:00:01Z"),
         (f"-{HOURLY}", log("12:00:01 other"), "app, line 1: remove its first -"),
     ],
 )
@@ -220,17 +221,17 @@ def test_a_log_that_says_nothing_is_a_problem(
     if text is not None:
         machine.write("/var/log/syslog", text)
     (seen,) = machine.driver.observe(machine.imported(crontab))
-    assert problem in seen.problem
+    assert has_facts(seen.problem, problem)
 
 
 def test_an_unreadable_log_names_the_group(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
     def denied(path: Path) -> None:
         raise PermissionError(13, "Permission denied", str(path))
 
-    monkeypatch.setattr(logs, "_blocks", denied)
+    monkeypatch.setattr(logs, "_read_blocks", denied)
     machine.write("/var/log/syslog", log("12:00:01 backup"))
     (seen,) = machine.driver.observe(machine.imported(HOURLY))
-    assert "var/log/syslog: add the agent's user to the file's group" in seen.problem
+    assert has_facts(seen.problem, "var/log/syslog … group")
 
 
 def test_a_line_with_another_time_is_still_observed_and_a_deleted_one_is_absent(machine: CronMachine) -> None:

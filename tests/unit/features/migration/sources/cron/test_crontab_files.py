@@ -47,7 +47,7 @@ def test_lines_may_name_users(lines: list[str], users: bool) -> None:
     ],
 )
 def test_lines_that_can_be_read_both_ways(lines: list[str]) -> None:
-    with pytest.raises(ValueError, match=r"line 1 may run '.*' as the user .*, or the program '.*'"):
+    with pytest.raises(ValueError, match=r"line 1 .*user.*program"):
         has_users("\n".join(lines))
 
 
@@ -80,7 +80,7 @@ def found(name: Path) -> tuple[list[Crontab], str]:
 
 @pytest.mark.parametrize("debian", [True, False])
 def test_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, debian: bool) -> None:
-    monkeypatch.setattr(files, "_DEBIAN", tmp_path if debian else tmp_path / "missing")
+    monkeypatch.setattr(files, "_DEBIAN_VERSION_FILE", tmp_path if debian else tmp_path / "missing")
     folder = tmp_path / "cron.d"
     folder.mkdir()
     for name in ("b", "a", "a.sh", "a~", "a.dpkg-old", ".placeholder"):

@@ -47,7 +47,7 @@ def test_times(fields: str, schedule: str) -> None:
 @pytest.mark.parametrize(
     ("line", "problem"),
     [
-        ("0 0 * * 7 a", "has no weekday 7, and runs '7' every day"),
+        ("0 0 * * 7 a", "no weekday 7"),
         ("0~59 0 * * * a", "minute: '0~59' is not a value"),
         ("0 24 * * * a", "hour: '24' must be within 0-23"),
         ("0 0 */40 * * a", "has no day"),

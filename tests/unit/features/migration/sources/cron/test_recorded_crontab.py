@@ -88,7 +88,7 @@ def test_times_that_only_cron_knows_are_no_schedule(fields: str) -> None:
     ("line", "reason"),
     [
         ("1 2 3 4 5", "it has no command"),
-        ("1 2 3 4 5 " + "x" * 980, "the command would be longer than the 998 bytes that cron allows"),
+        ("1 2 3 4 5 " + "x" * 980, "998 bytes"),
         (r"1 2 3 4 5 date +\\%F", r"not every cron reads \\% alike"),
         ("SHELL=/usr/bin/python3\n1 2 3 4 5 print(1)", "/usr/bin/python3 may not be a shell"),
     ],

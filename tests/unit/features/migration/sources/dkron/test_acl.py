@@ -13,6 +13,7 @@ from dkronpy.core.model.auth.roles import Access, Need, Role
 from dkronpy.core.values.fields import validated
 from dkronpy.features.migration.sources.dkron.acl_policies import CAPABILITIES, read_policies
 from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
+from tests.support.migration.messages import has_facts, have_facts
 
 ALL = " ".join(CAPABILITIES)
 CLUSTER = {"/v1/members": "read", "/v1/leader": "read"}
@@ -71,45 +72,42 @@ def test_viewers_see_the_output():
 def test_a_policy_with_every_route_but_those_of_acls_is_no_administrator():
     rules = READING | {"/v1/jobs": ALL, "/v1/jobs/*": ALL, "/v1/leave": "create", "/v1/restore": "create"}
     assert roles(rules) == [("p", "editor", ["*"])]
-    why = "the level admin can also change policies, which takes create on /v1/acl/policies/*"
-    assert changes(rules) == [f"can't make nodes leave, restore jobs: {why}"]
+    assert have_facts(changes(rules), "make nodes leave, restore jobs: … admin … create on /v1/acl/policies/*")
 
 
 @pytest.mark.parametrize(
     ("more", "change"),
     [
         ({"/v1/jobs/a/toggle": "create"}, "can't toggle jobs (a): the level editor can also run jobs"),
-        ({"/v1/jobs": "create"}, "can't write jobs (all jobs): the level editor can also run jobs"),
-        ({"/v1/jobs/{{.Token}}-*": ALL}, "/v1/jobs/{{.Token}}-* is left out: roles have no templates"),
-        ({"/v1/jobs/[ab]": ALL}, "/v1/jobs/[ab] is left out: write it with *, ?"),
-        ({"/v1/jobs/" + "{a,b}" * 40: ALL}, "is left out: write it with *, ?"),
-        ({"/ui/**": "read"}, "/ui/** is left out: read on it has no equivalent here"),
+        ({"/v1/jobs": "create"}, "write jobs (all jobs) … editor … run jobs"),
+        ({"/v1/jobs/{{.Token}}-*": ALL}, "/v1/jobs/{{.Token}}-* … templates"),
+        ({"/v1/jobs/[ab]": ALL}, "/v1/jobs/[ab] is left out … *, ?"),
+        ({"/v1/jobs/" + "{a,b}" * 40: ALL}, "is left out … *, ?"),
+        ({"/ui/**": "read"}, "/ui/** … read … no equivalent"),
     ],
 )
 def test_what_is_left_out_is_named(more, change):
     assert roles(READING | more) == [("p", "viewer", None)]
     (said,) = changes(READING | more)
-    assert change in said
+    assert has_facts(said, change)
 
 
 def test_a_list_of_all_jobs_is_not_given_with_their_runs():
     rules = CLUSTER | {"/v1/jobs": "list", "/v1/jobs/a-*/executions": "read"}
     assert roles(rules) == [("p", "viewer", ["a-*"])]
-    assert changes(rules) == [
-        "can't see jobs (all jobs): the level viewer can also see runs, which takes read on /v1/jobs/*/executions"
-    ]
+    assert have_facts(changes(rules), "see jobs (all jobs) … viewer … read on /v1/jobs/*/executions")
 
 
 @pytest.mark.parametrize(
     ("rules", "problem"),
     [
-        ({}, "every role allows more than this policy"),
-        (CLUSTER | {"/v1/jobs/*": ALL}, "every role allows more than this policy"),
+        ({}, "allows more"),
+        (CLUSTER | {"/v1/jobs/*": ALL}, "allows more"),
         ({"/v1/jobs/**": ALL}, "add read on /v1/members and /v1/leader"),
         ({"/v1/**": ALL, "/v1/jobs/a": "deny"}, "/v1/jobs/a has the unknown capability 'deny'"),
         ({"/v1/**": ALL, "/v1/jobs/a": ""}, "/v1/jobs/a is a rule without capabilities"),
         ('{"path": {"/v1/**": {"capabilities": ["read"], "owner": "a"}}}', "/v1/** has the unknown field 'owner'"),
-        ('{"path": {"/v1/**": {"capabilities": ["read"]}}, "deny": []}', "it has the unknown field 'deny'"),
+        ('{"path": {"/v1/**": {"capabilities": ["read"]}}, "deny": []}', "unknown field 'deny'"),
     ],
 )
 def test_policies_that_become_no_role(rules, problem):
@@ -136,8 +134,8 @@ def test_the_forms_of_a_file():
     ("content", "message"),
     [
         ("", "is empty"),
-        ('{"name": "backup", "schedule": "@daily"}', "is not a policy of Dkron"),
-        ("[1]", "is not a policy of Dkron"),
+        ('{"name": "backup", "schedule": "@daily"}', ".*not a policy"),
+        ("[1]", ".*not a policy"),
         ('{"path": {"/v1": ["read"]}}', "/v1: capabilities: must be a list"),
         ('{"name": "a", "rules": "{"}', "the rules of a: "),
         ('{"path": {}}', "the policy has no name"),

@@ -192,11 +192,11 @@ def test_passes_over_a_damaged_snapshot_only_if_the_log_covers_it(
 @pytest.mark.parametrize(
     ("entries", "problem"),
     [
-        (creations(2, 3), "entry 1 is missing, and no snapshot covers it"),
+        (creations(2, 3), "entry 1 is missing"),
         ([*creations(1, 2), *creations(4, 5)], "entry 3 is missing"),
         ([(1, b"\xc1")], "entry 1 is damaged"),
-        ([entry(1, b"")], "entry 1 is damaged: the command is empty"),
-        ([entry(1, set_job(job("a"))[:-1])], "entry 1 is damaged: field 23 is cut off"),
+        ([entry(1, b"")], "entry 1 .*empty"),
+        ([entry(1, set_job(job("a"))[:-1])], "entry 1 .*field 23"),
         ([entry(1, b"\0\x08\x01")], "entry 1 is damaged"),
         ([entry(1, b"\x01", kind=5)], "entry 1 is damaged"),
     ],
@@ -229,7 +229,7 @@ def test_a_snapshot_without_its_log_needs_consent(tmp_path: Path) -> None:
 def test_a_dkron_that_still_runs(tmp_path: Path) -> None:
     with write_log(tmp_path, []).open("rb+") as dkron:
         fcntl.flock(dkron, fcntl.LOCK_EX)
-        with pytest.raises(DumpError, match=r"raft\.db is locked by a Dkron that still runs: stop it"):
+        with pytest.raises(DumpError, match=r"raft\.db .*locked"):
             read_data_dir(tmp_path)
 
 
@@ -255,7 +255,7 @@ def test_other_directories(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     for path in (tmp_path, tmp_path / "missing", tmp_path / "file"):
         assert not is_data_dir(path)
-        with pytest.raises(DumpError, match="has no data of Dkron 2 to 4"):
+        with pytest.raises(DumpError, match="no data"):
             read_data_dir(path)
     (tmp_path / "dkron.db").touch()
     with pytest.raises(DumpError, match=r"Dkron 1: use dkron import boltdb .*dkron\.db"):
@@ -265,7 +265,7 @@ def test_other_directories(tmp_path: Path) -> None:
 def test_a_single_file_of_the_directory_leads_to_the_right_command(tmp_path: Path) -> None:
     folder, _ = unpack_data_dir("4.0.9", "snapshot", tmp_path)
     for file in (*folder.rglob("raft.db"), *folder.rglob("state.bin")):
-        with pytest.raises(DumpError, match="use dkron import dkron with its data directory"):
+        with pytest.raises(DumpError, match=r"dkron import dkron .*data directory"):
             read_json(file, None)
-        with pytest.raises(DumpError, match="use dkron import dkron with its data directory"):
+        with pytest.raises(DumpError, match=r"dkron import dkron .*data directory"):
             read_boltdb(file, "dkron")

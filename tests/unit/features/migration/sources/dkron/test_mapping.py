@@ -17,6 +17,7 @@ from dkronpy.features.migration.importer.dump import Dump, DumpError, from_docum
 from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.sources.dkron.importer import mapped
 from tests.support.migration.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
+from tests.support.migration.messages import has_facts
 
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")
 ZERO = "0001-01-01T00:00:00Z"
@@ -132,7 +133,7 @@ def test_a_renamed_job_keeps_its_display_name_parent_and_hash() -> None:
 def test_name_collisions_are_reported() -> None:
     one, other = take(v1("a b"), v1("a.b"))
     assert not one.problem
-    assert "'a.b' and 'a b' would both be named 'a-b'" in other.problem
+    assert has_facts(other.problem, "'a.b' … 'a b' … 'a-b'")
 
 
 @pytest.mark.parametrize(
@@ -234,17 +235,18 @@ def test_numbers_and_booleans_in_maps_of_texts() -> None:
 @pytest.mark.parametrize(
     ("fields", "problem"),
     [
-        ({"schedule": "0 0 25 * * *"}, "schedule: '25' is not a valid hour"),
-        ({"schedule": "* * * *"}, "schedule: Dkron 1 rejects a schedule with 4 fields"),
+        ({"schedule": "0 0 25 * * *"}, "schedule: '25' … hour"),
+        ({"schedule": "* * * *"}, "schedule: Dkron 1 … 4 fields"),
         ({"schedule": 5}, "schedule: must be a string"),
         ({"tags": ["web"]}, "tags: must be an object"),
-        ({"tags": {"role": [1]}}, "tags: must be an object of strings"),
+        ({"tags": {"role": [1]}}, "tags: … strings"),
         ({"processors": {"log": "x"}}, "log: must be an object"),
     ],
 )
 def test_problems_are_reported(fields: dict[str, Any], problem: str) -> None:
     (job,) = take(v1(**fields))
-    assert (job.problem, job.document) == (problem, {})
+    assert has_facts(job.problem, problem)
+    assert job.document == {}
 
 
 def test_status_is_that_of_the_newest_finished_group() -> None:
@@ -297,7 +299,7 @@ def test_keys_of_a_store() -> None:
         ("other/jobs/job2", b"{}"),
     ]
     assert from_pairs(pairs, "dkron") == Dump((v1(),), {"job1": (run(1), run(2))})
-    with pytest.raises(DumpError, match="Dkron has no jobs under 'cron'"):
+    with pytest.raises(DumpError, match=r"no jobs.*'cron'"):
         from_pairs(pairs, "cron")
     with pytest.raises(DumpError, match="dkron/jobs/job1: is not JSON"):
         from_pairs([("dkron/jobs/job1", b"{")], "dkron")

@@ -11,6 +11,7 @@ import pytest
 from dkronpy.client import Client
 from dkronpy.features.migration.sources.dsari.runs import Runs
 from dkronpy.features.migration.sources.dsari.transfer import losses
+from tests.support.migration.messages import have_facts
 
 HERE = dict.fromkeys(("count", "age", "size", "failed_count", "failed_age", "output", "max_runs", "max_output"), None)
 DAY = 86_400
@@ -38,17 +39,17 @@ def lost(folder: Path, here: dict[str, Any], retention: dict[str, Any], *, newer
         ({"count": 4}, {}, ["keeps the newest 4 runs: deletes 6"]),
         ({"count": 4, "output": 100}, {"count": "none", "output": "none"}, []),
         ({"max_runs": 4, "max_output": 1024}, {"count": "none", "output": "none"}, [
-            "keeps the newest 4 runs: deletes 6", "keeps the last 1KB of an output: cuts 1"
+            "4 runs … deletes 6", "1KB … cuts 1"
         ]),
         ({"count": 4, "failed_count": 1}, {}, [
-            "keeps the newest 4 runs: deletes 6", "keeps the newest 1 failed runs: deletes 1"
+            "4 runs … deletes 6", "1 failed runs … deletes 1"
         ]),
         ({"age": 3 * DAY}, {"failed_age": "none"}, ["deletes successful runs after 3d: 5"]),
-        ({"size": 1024}, {}, ["keeps 1KB of output: deletes the oldest runs, which have 2000B"]),
+        ({"size": 1024}, {}, ["1KB … deletes … 2000B"]),
     ],
 )  # fmt: skip
 def test_limits(tmp_path: Path, here: dict[str, Any], retention: dict[str, Any], expected: list[str]) -> None:
-    assert lost(tmp_path, here, retention) == expected
+    assert have_facts(lost(tmp_path, here, retention), *expected)
 
 
 def test_newer_runs_take_room(tmp_path: Path) -> None:

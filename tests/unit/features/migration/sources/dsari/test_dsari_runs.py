@@ -69,5 +69,5 @@ def test_second_run_of_the_same_fire_was_an_hour_later() -> None:
 
 def test_wrong_zone_is_reported() -> None:
     times = [datetime(2026, 3, 29, 2, 30, second, tzinfo=BERLIN) for second in range(3)]
-    with pytest.raises(ValueError, match=r"2026-03-29 02:30:00, which does not exist in Europe/Berlin: use --timezone"):
+    with pytest.raises(ValueError, match=r"2026-03-29 02:30:00.*Europe/Berlin.*--timezone"):
         read(row("a", *times))

@@ -13,7 +13,7 @@ from dkronpy.core.model.job import parse_job
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.model.move import Counterpart, OldRun, OldScheduler, Subject
-from dkronpy.features.migration.sources.systemd.driver import DRIVER, _cut, _shift
+from dkronpy.features.migration.sources.systemd.driver import DRIVER, _spread_shift, _to_job_time
 from dkronpy.features.migration.sources.systemd.importer import read_timers
 
 MIDNIGHT = parse_rfc3339("2026-12-26T00:00:00Z")
@@ -124,10 +124,10 @@ def test_says_what_a_file_should_be() -> None:
 
 def test_a_spread_fire_is_on_the_same_side_of_the_cut_as_the_timers() -> None:
     job = parse_job({"name": "job", "schedule": "0 * * * *", "spread": "1h", "executor_config": {"command": "true"}})
-    shift = _shift(job)
+    shift = _spread_shift(job)
     assert shift > SECOND
     for moment in range(at(0), at(HOUR), 7 * SECOND):
-        assert _cut(job, moment) == max(moment, at(0) + shift)
+        assert _to_job_time(job, moment) == max(moment, at(0) + shift)
 
 
 @pytest.mark.parametrize("folder", ["etc/systemd/system", "etc/systemd/user", ".config/systemd/user"])
