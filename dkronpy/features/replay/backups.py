@@ -1,4 +1,4 @@
-"""Reads a recording from a backup."""
+"""Reads a cluster's jobs and past executions from a backup file, as input for `dkron replay`."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from dkronpy.core.model.job import Job, JobState
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.recording import (
     BEFORE,
     JobRecord,
@@ -23,13 +24,13 @@ from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.storage.backup.file import Header, Line, Run, Value
 from dkronpy.storage.catalog.keys import Keys
 
-_KINDS = frozenset(
+_NEEDED_RECORD_KINDS = frozenset(
     {"timezone", "jobs", "edits", "states", "runs", "cursor", "calendars", "groups", "pause", "standby", "activity"}
 )
 
 
-def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
-    """Return what a backup says about the time from `start` (ns) on."""
+def from_backup(lines: Iterable[Line], source: str, start: TimeNs) -> Recording:
+    """Return what a backup says about the time from `start` on."""
     keys, version = Keys("", [PAIRING]), ""
     stored: defaultdict[str, dict[Any, Any]] = defaultdict(dict)
     executions: defaultdict[str, dict[Key, Execution]] = defaultdict(dict)
@@ -39,10 +40,11 @@ def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
             case Header():
                 version = line.version
             case Value(key, value):
-                what, name, rest = keys.split(keys.root + key)
-                if what in _KINDS:
-                    stored[what][keys.kinds[what].id(name, rest)] = keys.kinds[what].decode(value)
+                kind_name, name, rest = keys.split(keys.root + key)
+                if kind_name in _NEEDED_RECORD_KINDS:
+                    stored[kind_name][keys.kinds[kind_name].id(name, rest)] = keys.kinds[kind_name].decode(value)
             case Run(execution):  # newest first
+                # Of the older executions, the newest of each category is kept. It shows how far the history goes back.
                 if execution.group < start - BEFORE:
                     if (execution.job, kind(execution)) in older:
                         continue
@@ -59,7 +61,7 @@ def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
     jobs: dict[str, JobRecord] = {}
     for name, job in stored["jobs"].items():
         definitions, state = since_creation(edits[name]) or [job], stored["states"].get(name, JobState())
-        decided = _decided(stored["cursor"].get(None, Cursor(0)), definitions, state)
+        decided = _decided_until(stored["cursor"].get(None, Cursor(0)), definitions, state)
         jobs[name] = JobRecord(definitions, list(executions[name].values()), state, decided)
     pairing = stored["standby"].get(None)
     return Recording(
@@ -74,8 +76,9 @@ def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
     )
 
 
-def _decided(cursor: Cursor, definitions: Sequence[Job], state: JobState) -> int:
-    """Return the time (ns) up to which the leader has decided all fires of a job."""
+def _decided_until(cursor: Cursor, definitions: Sequence[Job], state: JobState) -> TimeNs:
+    """Return the time up to which the leader has decided all fires (scheduled times) of a job."""
+    # A sweep is a backlog of fires that the leader has yet to decide. An edit that it hasn't adopted holds it up, too.
     sweeps = (max(sweep.start - 1, state.decided) for sweep in cursor.sweeps)
     unadopted = (job.since - 1 for job in definitions if job.since > state.adopted)
     return min((cursor.after(definitions[0].name), *sweeps, *unadopted))

@@ -1,4 +1,4 @@
-"""Takes back the differences that the servers' time zone or a wrong clock may explain."""
+"""Discards the differences found by `dkron replay` that an unknown time zone or a wrong clock may explain."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner.timing.clock_correction import TOLERANCE
 from dkronpy.core.planner.timing.fires import readable_schedule
-from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.core.values.units import DAY, HOUR, SECOND, TimeNs
 from dkronpy.features.replay.findings import Deviation, Findings, Gap, Topic
 from dkronpy.features.replay.recording import Recording
 
 _FAR_ZONES: Final = ("UTC", "Pacific/Chatham")
 """Two zones whose clocks differ in the day, the hour and the minute."""
-_UNSETTLED: Final = 600 * SECOND
-"""For how long (ns) before and after a wrong clock the recorded times may not say what happened first."""
+_CLOCK_ERROR_MARGIN_NS: Final = 600 * SECOND
+"""For this long before and after a clock error, the recorded times may not show the true order of events."""
 
-# ---- An unknown time zone of the servers, which is that of the jobs that name none.
+# ---- Jobs without a time zone use the servers' zone, which the recording may not have.
 
 
 def excuse_zones(recording: Recording, findings: Findings) -> None:
@@ -38,10 +38,10 @@ def excuse_zones(recording: Recording, findings: Findings) -> None:
     findings.excuse(Gap.ZONE, explains)
 
 
-def _depends_on_zone(job: Job, at: int) -> bool:
-    """Whether the job's fires in the weeks around a time (ns) depend on its time zone."""
+def _depends_on_zone(job: Job, at: TimeNs) -> bool:
+    """Whether the job's fires in the weeks around a time depend on its time zone."""
     one, other = (readable_schedule(replace(job, timezone=zone)) for zone in _FAR_ZONES)
-    hours = range(at - 8 * DAY, at + 8 * DAY, DAY // 24)
+    hours = range(at - 8 * DAY, at + 8 * DAY, HOUR)
     return one is not None and other is not None and any(one.next(hour) != other.next(hour) for hour in hours)
 
 
@@ -50,21 +50,22 @@ def _depends_on_zone(job: Job, at: int) -> bool:
 
 def excuse_clocks(recording: Recording, findings: Findings) -> None:
     if findings.deviations:
-        spans = {(low // _UNSETTLED - 1, high // _UNSETTLED + 1) for low, high in _repeated(recording)}
-        findings.excuse(Gap.CLOCK, lambda each: any(low <= each.at // _UNSETTLED <= high for low, high in spans))
+        margin = _CLOCK_ERROR_MARGIN_NS
+        spans = {(low // margin - 1, high // margin + 1) for low, high in _find_repeated_periods(recording)}
+        findings.excuse(Gap.CLOCK, lambda each: any(low <= each.at // margin <= high for low, high in spans))
 
 
-def _repeated(recording: Recording) -> Iterator[tuple[int, int]]:
-    """Yield the spans (ns) by which executions started before they were ordered, or ended before they started. A node
-    that is still behind doesn't count, because then it is the node's clock that is wrong."""
+def _find_repeated_periods(recording: Recording) -> Iterator[tuple[TimeNs, TimeNs]]:
+    """Yield the periods by which executions seem to start before their dispatch, or to end before their start. An early
+    start only counts if the node's later runs look right; otherwise the node's own clock is wrong."""
     executions = (each for record in recording.jobs.values() for run in record.runs for each in run.executions)
-    right: set[str] = set()
+    synchronized_nodes: set[str] = set()
     for each in sorted(executions, key=lambda each: -(each.started or 0)):
         if each.started is None:
             return
         if each.started >= each.decided - TOLERANCE:
-            right.add(each.node)
-        elif each.node in right:
+            synchronized_nodes.add(each.node)
+        elif each.node in synchronized_nodes:
             yield each.started, each.decided
         if each.finished is not None and each.finished < each.started - TOLERANCE:
             yield each.finished, each.started

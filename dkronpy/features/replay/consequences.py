@@ -1,4 +1,4 @@
-"""Lets the recorded results come in again, and checks what follows from them: retries and dependent jobs."""
+"""Checks for `dkron replay` that recorded results still lead to the same retries and runs of dependent jobs."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.planner.adoption import LATEST_EDIT
-from dkronpy.core.values.units import format_duration
+from dkronpy.core.values.units import DurationNs, TimeNs, format_duration
 from dkronpy.features.replay.findings import Deviation, Findings, Gap, Topic
 from dkronpy.features.replay.recording import NEVER, JobRecord, RecordedRun, Recording, when_lost
 from dkronpy.features.replay.scenes import Scene
 
-_NOT_STARTED: Final = "is not triggered"
+_NOT_TRIGGERED_TEXT: Final = "is not triggered"
 
-# ---- Retries. The API doesn't say which attempt a retry follows, so those of a run are compared by attempt number.
+# ---- Retries. The API doesn't say which attempt a retry follows, so a run's retries are compared by attempt number.
 
 
 def check_retries(record: JobRecord, run: RecordedRun, findings: Findings) -> None:
@@ -35,6 +35,7 @@ def check_retries(record: JobRecord, run: RecordedRun, findings: Findings) -> No
 
 
 def _as_first_known(execution: Execution) -> Execution:
+    """Return an execution as the leader first saw it: as lost, if its result only arrived later."""
     lost = when_lost(execution)
     return execution if lost is None else replace(execution, state=State.LOST, finished=lost)
 
@@ -43,57 +44,62 @@ def _check_attempt(
     record: JobRecord, failed: Sequence[Execution], retries: Sequence[Execution], findings: Findings
 ) -> None:
     recorded = [_delay(retry) for retry in retries]
-    readings = [[_replayed(job, each) for job in record.known_at(each.finished or 0, NEVER)] for each in failed]
-    likely = [delays[0] for delays in readings if delays[0] is not None]
-    possible = {delay for delays in readings for delay in delays}
-    sure = sum(None not in delays and not _may_be_final(each) for each, delays in zip(failed, readings, strict=True))
-    most = sum(set(delays) != {None} for delays in readings)
+    # For each failure, compute the retry delay under every job definition that the leader may have known.
+    candidates = [
+        [_replay_retry_delay(job, each) for job in record.known_at(each.finished or 0, NEVER)] for each in failed
+    ]
+    likely = [delays[0] for delays in candidates if delays[0] is not None]
+    possible = {delay for delays in candidates for delay in delays}
+    min_retries = sum(
+        None not in delays and not _may_be_final(each) for each, delays in zip(failed, candidates, strict=True)
+    )
+    max_retries = sum(set(delays) != {None} for delays in candidates)
     timed = [_delay(retry) for retry in retries if retry.not_before]
     if len(likely) == len(retries) and set(timed) <= set(likely):
         findings.agree(Topic.RETRY, record.name)
-    elif sure <= len(retries) <= most and set(timed) <= possible:
+    elif min_retries <= len(retries) <= max_retries and set(timed) <= possible:
         findings.skip(Gap.NODES if any(map(_may_be_final, failed)) else Gap.TIMING, record.name)
     else:
         number = failed[0].attempt + 1
-        findings.differ(
-            Deviation(failed[0].fire, record.name, Topic.RETRY, _in_words(number, recorded), _in_words(number, likely))
-        )
+        recorded_text = _describe_retries(number, recorded)
+        replayed_text = _describe_retries(number, likely)
+        findings.differ(Deviation(failed[0].fire, record.name, Topic.RETRY, recorded_text, replayed_text))
 
 
-def _replayed(job: Job, failed: Execution) -> int | None:
-    """Return how long (ns) the next attempt waits; None if there is none."""
+def _replay_retry_delay(job: Job, failed: Execution) -> DurationNs | None:
+    """Return how long the next attempt waits; None if there is none."""
     retry = Scene(job, failed.finished or 0).retry(failed)
     return None if retry is None else _delay(retry)
 
 
-def _delay(retry: Execution) -> int:
+def _delay(retry: Execution) -> DurationNs:
     return max(retry.not_before - retry.decided, 0)
 
 
 def _may_be_final(failed: Execution) -> bool:
-    """Whether a node may have refused the attempt, or there was no node or no room for another."""
+    """Whether a retry may be missing for a reason that isn't replayed, such as a lack of nodes."""
     refused = failed.started is None and failed.state is State.FAILED
     return refused or "no attempt follows" in failed.error or failed.reason == Reason.PAUSED or bool(failed.replaced)
 
 
-def _in_words(attempt: int, delays: Sequence[int]) -> str:
+def _describe_retries(attempt: int, delays: Sequence[DurationNs]) -> str:
     if not delays:
         return f"no attempt {attempt}"
     nodes = f" on {len(delays)} nodes" if len(delays) > 1 else ""
     return f"attempt {attempt}{nodes} after {format_duration(delays[0])}"
 
 
-# ---- Dependent jobs. The runs that the record names must start the job, and the parents' other runs must not.
+# ---- Dependent jobs. The parent runs that did trigger the job must do so again, and the others must not.
 
 
-def check_dependent(recording: Recording, record: JobRecord, start: int, end: int, findings: Findings) -> None:
+def check_dependent(recording: Recording, record: JobRecord, start: TimeNs, end: TimeNs, findings: Findings) -> None:
     """Check a job's runs that parents have started in [start, end], and the parents' runs that ended then."""
     names = {name for job in record.definitions for name in job.parents}
     parents = {
         (name, run.first.group): run
         for name in sorted(names & recording.jobs.keys())
         for run in recording.jobs[name].runs
-        if _is_whole(run, recording.jobs[name])
+        if _is_complete(run, recording.jobs[name])
     }
     unused = dict(parents)
     for run in record.runs:
@@ -107,9 +113,11 @@ def check_dependent(recording: Recording, record: JobRecord, start: int, end: in
             findings.skip(Gap.PRUNED, record.name)
             continue
         jobs = record.known_at(first.fire + 1)
-        starting = next((job for job in jobs if any(_started(job, [parents[key] for key in keys]))), None)
+        starting = next((job for job in jobs if any(_replay_triggered_runs(job, [parents[key] for key in keys]))), None)
         if starting is None:
-            findings.differ(Deviation(first.fire, record.name, Topic.DEPENDENT, _after(first), _NOT_STARTED))
+            findings.differ(
+                Deviation(first.fire, record.name, Topic.DEPENDENT, _describe_trigger(first), _NOT_TRIGGERED_TEXT)
+            )
         else:
             findings.agree(Topic.DEPENDENT, record.name, None if starting is jobs[0] else Gap.TIMING)
     _check_unused(record, [run for run in unused.values() if start <= run.ended <= end], findings)
@@ -117,41 +125,44 @@ def check_dependent(recording: Recording, record: JobRecord, start: int, end: in
 
 def _check_unused(record: JobRecord, runs: Sequence[RecordedRun], findings: Findings) -> None:
     """Check that parents' runs which have not started the job don't start it now."""
-    kept = max((record.complete, *(run.first.last for run in record.runs if run.first.count > 1)))
-    alike: defaultdict[tuple[int, Gap | None], list[RecordedRun]] = defaultdict(list)
+    complete_since = max((record.complete, *(run.first.last for run in record.runs if run.first.count > 1)))
+    runs_by_case: defaultdict[tuple[int, Gap | None], list[RecordedRun]] = defaultdict(list)
     for run in runs:
         job = record.in_force(run.ended)
         if run.first.job in job.parents and run.ended >= job.since:
-            alike[job.since, Gap.PRUNED if run.ended <= kept else _doubt(record, job, run.ended)].append(run)
-    for (since, gap), ended in alike.items():
-        started = list(_started(record.in_force(since + 1), ended))
+            gap = Gap.PRUNED if run.ended <= complete_since else _find_gap(record, job, run.ended)
+            runs_by_case[job.since, gap].append(run)
+    for (since, gap), ended in runs_by_case.items():
+        started = list(_replay_triggered_runs(record.in_force(since + 1), ended))
         if gap is None:
             findings.checked[Topic.DEPENDENT] += len(ended) - len(started)
             for each in started:
-                findings.differ(Deviation(each.fire, record.name, Topic.DEPENDENT, _NOT_STARTED, _after(each)))
+                findings.differ(
+                    Deviation(each.fire, record.name, Topic.DEPENDENT, _NOT_TRIGGERED_TEXT, _describe_trigger(each))
+                )
         elif started:
             findings.skip(gap, record.name, 0 if gap is Gap.UNDECIDED else len(started))
 
 
-def _doubt(record: JobRecord, job: Job, ended: int) -> Gap | None:
-    """Return why the leader may not have applied this definition to a parent's run that ended then (ns)."""
+def _find_gap(record: JobRecord, job: Job, ended: TimeNs) -> Gap | None:
+    """Return why the leader may not have applied this definition to a parent's run that ended at this time."""
     if ended > record.decided - LATEST_EDIT:
         return Gap.UNDECIDED
     others = (other.dependency != job.dependency for other in record.known_at(ended, NEVER))
     return Gap.TIMING if ended < record.definitions[0].since + LATEST_EDIT or any(others) else None
 
 
-def _is_whole(run: RecordedRun, record: JobRecord) -> bool:
-    """Whether a run has started and ended, and the record still says what the leader knew about it then."""
+def _is_complete(run: RecordedRun, record: JobRecord) -> bool:
+    """Whether a run has started and ended, and its executions were neither deleted nor replaced by late results."""
     whole = run.first.group >= record.pruned and not any(execution.replaced for execution in run.executions)
     return whole and run.first.attempt == 1 and run.ended != NEVER
 
 
-def _started(job: Job, parents: Iterable[RecordedRun]) -> Iterator[Execution]:
+def _replay_triggered_runs(job: Job, parents: Iterable[RecordedRun]) -> Iterator[Execution]:
     """Yield the runs of a job that these runs of its parents start."""
     ordered = sorted(parents, key=lambda run: run.ended)
     return Scene(job, 0).follow(run.executions for run in ordered)
 
 
-def _after(run: Execution) -> str:
+def _describe_trigger(run: Execution) -> str:
     return f"is triggered by {'' if run.origin is None else run.origin.by}"

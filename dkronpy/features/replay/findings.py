@@ -1,4 +1,4 @@
-"""What a replay finds: differences, and what it could not check."""
+"""Collects the results of `dkron replay`: past decisions that this release would change, and unchecked decisions."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, NamedTuple
+
+from dkronpy.core.values.units import TimeNs
 
 
 class Topic(StrEnum):
@@ -20,9 +22,9 @@ class Topic(StrEnum):
 
 
 class Deviation(NamedTuple):
-    """A decision that this release would make differently. `at` (ns) is the time of its fire or trigger."""
+    """A decision that this release would make differently. `at` is when its run was due or triggered."""
 
-    at: int
+    at: TimeNs
     job: str
     topic: Topic
     recorded: str
@@ -30,7 +32,7 @@ class Deviation(NamedTuple):
 
 
 class Gap(StrEnum):
-    """Why something is taken from the record without a check."""
+    """A lack of information that keeps a decision from being checked. `GAP_MESSAGES` explains each value."""
 
     NODES = "nodes"
     TIMING = "timing"
@@ -72,15 +74,14 @@ NEVER_CHECKED: Final = (
 
 @dataclass
 class Findings:
-    """`checked` counts the decisions that were made again, `gaps` those that were taken as given, by job. A gap of
-    unknown size counts as none."""
+    """`checked` counts the replayed decisions, and `gaps` the unchecked ones by job (0 if their number is unknown)."""
 
     deviations: list[Deviation] = field(default_factory=list[Deviation])
     checked: Counter[Topic] = field(default_factory=Counter[Topic])
     gaps: defaultdict[Gap, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
 
     def agree(self, topic: Topic, job: str, gap: Gap | None = None) -> None:
-        """Note a decision that came out as recorded, perhaps only thanks to a gap in the record."""
+        """Count a decision that came out as recorded. If that relied on a `gap`, count it as unchecked."""
         if gap is None:
             self.checked[topic] += 1
         else:
@@ -94,7 +95,7 @@ class Findings:
         self.gaps[gap][job] += decisions
 
     def excuse(self, gap: Gap, explains: Callable[[Deviation], bool]) -> None:
-        """Take back the differences that a gap in the record explains."""
+        """Count the deviations that a gap explains as unchecked decisions instead."""
         deviations, self.deviations = self.deviations, list[Deviation]()
         for deviation in deviations:
             if explains(deviation):

@@ -1,4 +1,8 @@
-"""What a cluster has recorded, and what follows from it about the moments at which its leaders decided."""
+"""Holds the input of `dkron replay`: a cluster's job definitions and executions, from which past states are rebuilt.
+
+A fire is a time at which a job is due. The leader "decides" it by starting, queueing or skipping a run. The executions
+of a run share a `group` number, which is about the time of its fire or trigger. Attempt 0 means that none has
+started."""
 
 from __future__ import annotations
 
@@ -22,30 +26,30 @@ from dkronpy.core.planner.adoption import LATEST_EDIT
 from dkronpy.core.planner.board import OLD_BACKLOG
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import ON_TIME
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.migration.model.switching import LATE
 from dkronpy.storage.history.rules import FAILED, HIGHEST, IDLE, ended
 
 NEVER: Final = HIGHEST
 BEFORE: Final = DAY
-"""For how long (ns) before a period the executions are read, because they may still be queued or in flight."""
+"""Executions from this long before the period are read, too, because they may still be queued or in flight."""
 KINDS: Final = ((State.SUCCESS,), FAILED, IDLE)
-_OWED: Final = 30
-"""Among how many runs to look for an old fire. A backlog ends a little before the leader turns to it."""
-_OF_NODES: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS})
+_BACKLOG_SEARCH_RUNS: Final = 30
+"""How many runs are searched for a fire that was decided late. The last such fire need not be the newest run."""
+_NODE_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.TOO_MANY_TARGETS})
 
 # ---- A run.
 
 
-def when_lost(execution: Execution) -> int | None:
-    """Return when (ns) the leader gave up an execution whose result came later."""
+def when_lost(execution: Execution) -> TimeNs | None:
+    """Return when the leader declared an execution lost, if its result arrived after that."""
     match = re.match(r"lost at (\d+)", execution.replaced[0]) if execution.replaced else None
     return None if match is None else int(match[1])
 
 
 class RecordedRun:
     """The executions of a run, by attempt. It was in the queue from `decided` to `left_queue`, and then in flight until
-    `ended`. Times in ns."""
+    `ended`."""
 
     __slots__ = ("decided", "ended", "executions", "first", "left_queue", "surely_started")
 
@@ -56,7 +60,7 @@ class RecordedRun:
         self.ended = max(min(ended(each) or NEVER, when_lost(each) or NEVER) for each in self.executions)
         self.left_queue = (first.not_before or first.decided) if first.attempt else self.ended
         self.surely_started = self.left_queue
-        """Later than `left_queue` if the run started late without a sign that it waited. 0.1.0 leaves none."""
+        """Later than `left_queue` if the run started late without a recorded wait. Release 0.1.0 records none."""
         if first.attempt and not first.not_before:
             started = min(each.started or each.finished or NEVER for each in self.executions)
             if first.waited_for or started - first.decided > ON_TIME:
@@ -69,11 +73,11 @@ class RecordedRun:
 
     @property
     def lacked_nodes(self) -> bool:
-        """Whether the nodes are why it waited or did not run."""
+        """Whether the run waited or did not start because of its target nodes."""
         first = self.first
         if first.attempt:
             return first.waited_for == Reason.NO_TARGET
-        return first.reason in _OF_NODES or (first.state is State.MISSED and (self.waited or "away" in first.error))
+        return first.reason in _NODE_REASONS or (first.state is State.MISSED and (self.waited or "away" in first.error))
 
 
 # ---- A job.
@@ -81,15 +85,13 @@ class RecordedRun:
 
 @dataclass(frozen=True)
 class JobRecord:
-    """A job's definitions and executions. `definitions` are oldest first. The executions include the newest of each
-    `kind` from before the period, and all later ones. `counters` are at least as new as they are.
-
-    All fires up to `decided` (ns) have been decided."""
+    """A job's definitions, oldest first, and its executions: all from the period on, and the newest earlier one of each
+    retention category. `counters` are at least as new as the executions."""
 
     definitions: Sequence[Job]
     executions: Sequence[Execution]
     counters: JobState
-    decided: int
+    decided: TimeNs
 
     @property
     def name(self) -> str:
@@ -104,53 +106,54 @@ class JobRecord:
                 by_group[execution.group].append(execution)
         return [RecordedRun(by_group[group]) for group in sorted(by_group)]
 
-    def in_force(self, at: int) -> Job:
-        """Return the definition that applied to a fire at this time (ns)."""
-        return self.definitions[self._place(at)]
+    def in_force(self, at: TimeNs) -> Job:
+        """Return the definition that applied to a fire at this time."""
+        return self.definitions[self._definition_index(at)]
 
-    def known_at(self, at: int, until: int = 0) -> list[Job]:
-        """Return the definitions that a leader may have gone by at this time, or later up to `until` (ns). The one in
-        force comes first; it may have seen an edit late."""
-        place, oldest = self._place(at), self._place(at - LATEST_EDIT)
-        # The revisions for the fires that have waited for a switch are written afterwards, and let them be late.
+    def known_at(self, at: TimeNs, until: TimeNs = 0) -> list[Job]:
+        """Return the definitions that a leader may have used at this time, or later up to `until`. The valid definition
+        comes first. Older ones follow, because the leader may have seen an edit late."""
+        index, oldest = self._definition_index(at), self._definition_index(at - LATEST_EDIT)
+        # A cutover from another scheduler writes backdated revisions, which have a long catch-up window.
         while 0 < oldest < len(self.definitions) - 1 and self.definitions[oldest].catchup.window >= LATE:
             oldest -= 1
-        earlier = self.definitions[oldest:place]
-        return [self.definitions[place], *earlier[::-1], *self.definitions[place + 1 : self._place(until) + 1]]
+        earlier = self.definitions[oldest:index]
+        later = self.definitions[index + 1 : self._definition_index(until) + 1]
+        return [self.definitions[index], *earlier[::-1], *later]
 
-    def catches_up(self, at: int) -> bool:
-        """Whether the leader still owed the job old fires at this time (ns). Its queued runs wait for that."""
-        place = bisect_left(self.runs, at - OLD_BACKLOG, key=lambda run: run.first.group)
-        return any(run.decided >= at for run in self.runs[max(place - _OWED, 0) : place])
+    def catches_up(self, at: TimeNs) -> bool:
+        """Whether the leader still had old fires of the job to decide at this time. Queued runs wait for that."""
+        index = bisect_left(self.runs, at - OLD_BACKLOG, key=lambda run: run.first.group)
+        return any(run.decided >= at for run in self.runs[max(index - _BACKLOG_SEARCH_RUNS, 0) : index])
 
-    def _place(self, at: int) -> int:
+    def _definition_index(self, at: TimeNs) -> int:
         return max(bisect_left(self.definitions, at, key=lambda job: job.since) - 1, 0)
 
     @cached_property
-    def pruned(self) -> int:
-        """The time (ns) before which the history may lack executions that ran. It deletes the oldest first, but
+    def pruned(self) -> TimeNs:
+        """The time before which the history may lack executions that ran. It deletes the oldest first, but
         successes and failures each by their own limits. The counters show whether any are gone."""
         counters, horizon = self.counters, 0
         for states, count, last in (
             ((State.SUCCESS,), counters.success_count, counters.last_success),
             (FAILED, counters.error_count, counters.last_error),
         ):
-            kept = self._ends(states)
+            kept = self._end_times(states)
             if len(kept) < count:
                 horizon = max(horizon, min(kept, default=(last or 0) + 1))
         return horizon
 
     @cached_property
-    def complete(self) -> int:
-        """The time (ns) from which every fire that was decided still has its record. Skipped fires grow too old, and
-        people clear histories, without a trace. Old failures prove nothing, because they may be kept longer."""
-        others = self._ends([state for state in State if state not in FAILED])
+    def complete(self) -> TimeNs:
+        """The time from which every decided fire still has its record. Skipped fires expire, and users clear histories,
+        without a trace in the counters. Old failures prove nothing, because they may be kept longer."""
+        others = self._end_times([state for state in State if state not in FAILED])
         return max(self.pruned, min(others, default=NEVER))
 
-    def _ends(self, states: Sequence[State]) -> list[int]:
+    def _end_times(self, states: Sequence[State]) -> list[TimeNs]:
         """Return when the executions ended that were counted in one of these states."""
-        own = (each for run in self.runs for each in run.executions if not each.replaced)
-        return [end for each in own if each.state in states and (end := ended(each))]
+        executions = (each for run in self.runs for each in run.executions if not each.replaced)
+        return [end for each in executions if each.state in states and (end := ended(each))]
 
 
 def kind(execution: Execution) -> tuple[State, ...]:
@@ -174,10 +177,10 @@ def since_creation(edits: Sequence[Job | None]) -> list[Job]:
 
 @dataclass(frozen=True)
 class Recording:
-    """What is known about a cluster. `source` names it for people.
+    """What is known about a cluster. `source` names it in messages.
 
     Nothing is known about a calendar before its first revision, nor about a group before its `since`. `pauses` are
-    oldest first, and some may be missing. Before `scheduling` (ns), another cluster may have decided the fires."""
+    oldest first, and some may be missing. Before `scheduling`, another cluster may have decided the fires."""
 
     source: str
     version: str
@@ -185,16 +188,16 @@ class Recording:
     calendars: Mapping[str, CalendarRecord] = field(default_factory=dict[str, CalendarRecord])
     groups: Mapping[str, ConcurrencyGroup] = field(default_factory=dict[str, ConcurrencyGroup])
     pauses: Sequence[Pause] = ()
-    scheduling: int = 0
-    observed: int = NEVER
-    """Until when (ns) the records of all jobs are complete. The cluster went on while they were read."""
+    scheduling: TimeNs = 0
+    observed: TimeNs = NEVER
+    """Until when the records of all jobs are complete. The cluster went on while they were read."""
     unreadable: Sequence[str] = ()
     """The jobs whose definitions could not be read."""
     zone: ClusterZone | None = None
 
     @cached_property
     def exclusions(self) -> Exclusions:
-        """The calendars, each as if it had always been what it was first."""
+        """The calendars, with the first known revision of each extended into the past."""
         return Exclusions(
             {
                 name: CalendarRecord((msgspec.structs.replace(record.revisions[0], since=0), *record.revisions[1:]))
@@ -202,33 +205,33 @@ class Recording:
             }
         )
 
-    def doubtful(self, calendar: str, at: int) -> bool:
-        """Whether the leader may have known another revision of a calendar at this time (ns)."""
+    def doubtful(self, calendar: str, at: TimeNs) -> bool:
+        """Whether the leader may have known another revision of a calendar at this time."""
         record = self.calendars.get(calendar)
         if record is None or at <= record.revisions[0].since:
             return True
         return any(abs(at - revision.since) <= LATEST_EDIT for revision in record.revisions)
 
-    def pause_at(self, at: int) -> Pause | None:
-        """Return the pause that the store had at this time (ns)."""
-        place = bisect_left(self.pauses, at + 1, key=lambda pause: pause.since)
-        pause = self.pauses[place - 1] if place else None
+    def pause_at(self, at: TimeNs) -> Pause | None:
+        """Return the pause that the store had at this time."""
+        index = bisect_left(self.pauses, at + 1, key=lambda pause: pause.since)
+        pause = self.pauses[index - 1] if index else None
         return msgspec.structs.replace(pause, until=0) if pause is not None and pause.until > at else pause
 
 
-def pauses_of(acts: Iterable[AuditEntry], newest: Pause | None) -> list[Pause]:
+def pauses_of(events: Iterable[AuditEntry], newest: Pause | None) -> list[Pause]:
     """Return the pauses whose start and end the audit log has, followed by the one in the store."""
     pauses: list[Pause] = []
     since = 0
-    for act in sorted(acts, key=lambda act: act.at):
-        if act.action == Action.PAUSED:
-            since = act.at
-        elif act.action == Action.RESUMED and since:
-            pauses.append(Pause(since, act.at))
+    for event in sorted(events, key=lambda event: event.at):
+        if event.action == Action.PAUSED:
+            since = event.at
+        elif event.action == Action.RESUMED and since:
+            pauses.append(Pause(since, event.at))
             since = 0
     return pauses if newest is None else [*(pause for pause in pauses if pause.until < newest.since), newest]
 
 
-def scheduling_since(since: int, *, standby: bool) -> int:
-    """Return the time (ns) from which a cluster of a pair has decided all fires. It has had its role `since` then."""
+def scheduling_since(since: TimeNs, *, standby: bool) -> TimeNs:
+    """Return from when a cluster has decided all fires, given that it became the primary or the standby at `since`."""
     return NEVER if standby else since

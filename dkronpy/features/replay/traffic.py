@@ -1,4 +1,4 @@
-"""The runs that were queued or in flight at a moment of the record."""
+"""Works out which recorded runs were queued or in flight at a past moment, for `dkron replay`."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ from enum import Enum, auto
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.planner.timing.clock_correction import TOLERANCE
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay.recording import JobRecord, RecordedRun
 from dkronpy.features.replay.scenes import NODE
 
 
 class Crowd(Enum):
-    """How to count runs that began or ended at about that moment. Nodes' clocks say when runs end, and the record
-    doesn't say in which order the decisions of one step were made."""
+    """How to count runs that began or ended close to that moment. Their order is uncertain: end times come from the
+    nodes' clocks, and decisions that the leader made together have the same time."""
 
     LIKELY = auto()
     LEAST = auto()
@@ -29,35 +30,37 @@ class Traffic:
     def __init__(self, jobs: Mapping[str, JobRecord]) -> None:
         self._jobs = jobs
         runs = (run for record in jobs.values() for run in record.runs if run.first.attempt or run.waited)
-        self._coming = sorted(runs, key=lambda run: -run.decided)
-        self._going: list[tuple[int, int, RecordedRun, list[tuple[str, str]]]] = []
-        self._present: defaultdict[tuple[str, str], dict[RecordedRun, None]] = defaultdict(dict)
+        self._upcoming = sorted(runs, key=lambda run: -run.decided)
+        self._by_end_time: list[tuple[int, int, RecordedRun, list[tuple[str, str]]]] = []
+        self._active: defaultdict[tuple[str, str], dict[RecordedRun, None]] = defaultdict(dict)
 
-    def around(self, job: Job, now: int) -> list[RecordedRun]:
-        """Return the runs of the job and of its concurrency groups at `now` (ns), which must not go back."""
-        while self._coming and self._coming[-1].decided <= now:
-            run = self._coming.pop()
+    def around(self, job: Job, now: TimeNs) -> list[RecordedRun]:
+        """Return the runs of the job and of its concurrency groups at `now`, which must not decrease between calls."""
+        while self._upcoming and self._upcoming[-1].decided <= now:
+            run = self._upcoming.pop()
             groups = self._jobs[run.first.job].in_force(run.decided).concurrency_groups
             keys = _keys(run.first.job, {*groups, run.first.concurrency_group} - {""})
-            heapq.heappush(self._going, (run.ended, len(self._coming), run, keys))
+            # The second item is unique, so that the heap never has to compare runs.
+            heapq.heappush(self._by_end_time, (run.ended, len(self._upcoming), run, keys))
             for key in keys:
-                self._present[key][run] = None
-        while self._going and self._going[0][0] < now:
-            _, _, run, keys = heapq.heappop(self._going)
+                self._active[key][run] = None
+        while self._by_end_time and self._by_end_time[0][0] < now:
+            _, _, run, keys = heapq.heappop(self._by_end_time)
             for key in keys:
-                del self._present[key][run]
-        return list({run: None for key in _keys(job.name, job.concurrency_groups) for run in self._present[key]})
+                del self._active[key][run]
+        return list({run: None for key in _keys(job.name, job.concurrency_groups) for run in self._active[key]})
 
-    def beside(self, run: RecordedRun, job: Job, now: int, crowd: Crowd) -> list[Execution]:
-        """Return what stands for the other runs on the board when the leader decides about a run of the job."""
-        others = (other for other in self.around(job, now) if other is not run and _came(other, run, now, crowd))
-        seen = [each for other in others if (each := _as_seen(other, now, crowd)) is not None]
-        if crowd is not Crowd.LEAST:
-            return seen
+    def beside(self, run: RecordedRun, job: Job, now: TimeNs, estimate: Crowd) -> list[Execution]:
+        """Return placeholders for the other runs that the leader knew when it decided about `run`."""
+        active = self.around(job, now)
+        others = (other for other in active if other is not run and _was_decided_before(other, run, now, estimate))
+        placeholders = [each for other in others if (each := _to_placeholder(other, now, estimate)) is not None]
+        if estimate is not Crowd.LEAST:
+            return placeholders
         # Which groups the queued runs of a job wait for is uncertain just after an edit.
         return [
             each
-            for each in seen
+            for each in placeholders
             if not each.waits or each.job == job.name or len(self._jobs[each.job].known_at(now + 1)) == 1
         ]
 
@@ -66,30 +69,32 @@ def _keys(job: str, groups: Iterable[str]) -> list[tuple[str, str]]:
     return [("job", job), *(("group", group) for group in groups)]
 
 
-def _came(other: RecordedRun, run: RecordedRun, now: int, crowd: Crowd) -> bool:
+def _was_decided_before(other: RecordedRun, run: RecordedRun, now: TimeNs, estimate: Crowd) -> bool:
     """Whether another run was decided before the leader turned to this one."""
     if other.decided < now:
         return True
-    if crowd is not Crowd.LIKELY:
-        return crowd is Crowd.MOST
+    if estimate is not Crowd.LIKELY:
+        return estimate is Crowd.MOST
     first, own = other.first, run.first
-    fires = first.trigger is own.trigger is Trigger.SCHEDULE
-    return (first.fire, first.job) < (own.fire, own.job) if fires else own.trigger is Trigger.SCHEDULE
+    both_scheduled = first.trigger is own.trigger is Trigger.SCHEDULE
+    return (first.fire, first.job) < (own.fire, own.job) if both_scheduled else own.trigger is Trigger.SCHEDULE
 
 
-def _as_seen(run: RecordedRun, now: int, crowd: Crowd) -> Execution | None:
-    match crowd:
+def _to_placeholder(run: RecordedRun, now: TimeNs, estimate: Crowd) -> Execution | None:
+    match estimate:
         case Crowd.LIKELY:
             waits, runs = run.surely_started > now, run.ended > now
         case Crowd.LEAST:
             waits, runs = run.left_queue > now + TOLERANCE, run.surely_started < now < run.ended - TOLERANCE
         case Crowd.MOST:
             waits, runs = run.waited and run.left_queue >= now, True
-    return queued(run.first) if waits else in_flight(run.first) if runs and run.first.attempt else None
+    if waits:
+        return queued(run.first)
+    return in_flight(run.first) if runs and run.first.attempt else None
 
 
 def queued(run: Execution) -> Execution:
-    """Return a run's placeholder in the queue. There is always a node, so it waits for other runs."""
+    """Return a placeholder for a queued run. A replay always has a node, so the run can only wait for other runs."""
     return Execution(run.job, run.group, 0, "", State.QUEUED, Reason.OVERLAP, run.trigger, run.fire, run.decided)
 
 
