@@ -1,4 +1,4 @@
-"""Check a merged configuration: dsari's keys, and `dkron` for fields that only dkronpy has."""
+"""Validates a merged configuration in the format of the scheduler dsari. The key `dkron` adds dkronpy's fields."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from dkronpy.core.values.units import SECOND, format_duration, parse_duration
 from dkronpy.features.dsari.config_files import Merged
 from dkronpy.features.dsari.values import InvalidConfig, Problem, read_environment, to_text
 
-_NAME: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
+_NAME_PATTERN: Final = re.compile(r"(?!\.\.?\Z)[- A-Za-z0-9_+.:@]{1,64}")
 GRACE: Final = 60.0
-"""The default time from TERM to KILL, in seconds."""
+"""The default time from TERM to KILL."""
 MAX_SECONDS: Final = 3650 * 86400
-_MINUTES: Final = re.compile(r"([0-9]{1,9}):([0-5]?[0-9](?:\.[0-9]*)?)")
-_UNUSED: Final = {
+_MINUTES_SECONDS_PATTERN: Final = re.compile(r"([0-9]{1,9}):([0-5]?[0-9](?:\.[0-9]*)?)")
+_IGNORED_KEYS: Final = {
     "data_dir": "start the servers with --data-dir",
     "database": "start the servers with --history",
     "template_dir": "dkron report has its own pages; for others, read the runs with dkron execution list --format json",
@@ -44,14 +44,14 @@ JOB_KEYS: Final = frozenset(
 TOP_KEYS: Final = frozenset(
     {
         *("config_d", "environment", "shutdown_kill_runs", "jobs", "job_groups", "concurrency_groups", "dkron"),
-        *_UNUSED,
+        *_IGNORED_KEYS,
     }
 )
-_CLOSE: Final = 0.85
+_MIN_SIMILARITY: Final = 0.85
 """How similar an undefined concurrency group must be to a defined one to give a warning, from 0 to 1."""
-_OTHER_NAMES: Final = {"env": "environment", "timezone": "schedule_timezone", "timeout": "max_execution"}
-"""What people write for some keys."""
-_EXAMPLES: Final = {
+_KEY_CORRECTIONS: Final = {"env": "environment", "timezone": "schedule_timezone", "timeout": "max_execution"}
+"""Maps common wrong names of keys to the right ones."""
+_SECTION_EXAMPLES: Final = {
     "jobs": "backup: {command: /opt/backup}",
     "job_groups": "reports: {job_names: [daily, weekly], command: /opt/report}",
     "concurrency_groups": "database: {max: 2}",
@@ -96,15 +96,15 @@ class DsariConfig:
 
 
 def parse(merged: Merged) -> DsariConfig:
-    """Check a configuration. Raises InvalidConfig with all problems."""
-    reader = _Reader(merged)
+    """Check a configuration. Raises DsariConfigError with all problems."""
+    reader = _DsariConfigReader(merged)
     config = reader.config()
     if reader.problems:
         raise InvalidConfig(list(dict.fromkeys(reader.problems)))  # a job group repeats them for each of its jobs
     return config
 
 
-class _Reader:
+class _DsariConfigReader:
     """Reads a configuration, and collects problems and warnings."""
 
     def __init__(self, merged: Merged) -> None:
@@ -115,17 +115,17 @@ class _Reader:
     def config(self) -> DsariConfig:
         top = _Section(self, self._merged.values, "", "")
         top.known(TOP_KEYS)
-        for key, instead in _UNUSED.items():
+        for key, instead in _IGNORED_KEYS.items():
             if key in self._merged.values:
                 top.warn(key, f"has no effect in dkronpy: {instead}")
-        jobs = self._jobs(top)
+        jobs = self._read_jobs(top)
         if not jobs and "jobs" in self._merged.values and self._merged.values["jobs"] is None:
             top.reject("jobs", "has no value, as if the file were cut off: write jobs: {} if there are none")
-        groups = self._groups(top)
+        groups = self._read_groups(top)
         for name, job in jobs.items():
             for group in set(job.groups) - groups.keys():
-                if close := get_close_matches(group, groups, 1, _CLOSE):
-                    text = f"{group!r} is not defined, so its max is 1: did you mean {close[0]!r}?"
+                if similar := get_close_matches(group, groups, 1, _MIN_SIMILARITY):
+                    text = f"{group!r} is not defined, so its max is 1: did you mean {similar[0]!r}?"
                     self.warnings.append(Problem(f"{job.place}: jobs.{name}.concurrency_groups", text))
         return DsariConfig(
             jobs=tuple(jobs[name] for name in sorted(jobs)),
@@ -137,26 +137,26 @@ class _Reader:
         )
 
     def file_of(self, section: str) -> str:
-        """Return the last file that has a top-level key. Empty: unknown."""
+        """Return the last file that has a top-level key, or "" if unknown."""
         return self._merged.places.get(("", section), "")
 
-    def _jobs(self, top: _Section) -> dict[str, DsariJob]:
+    def _read_jobs(self, top: _Section) -> dict[str, DsariJob]:
         jobs: dict[str, DsariJob] = {}
         for name, section in self._sections(top, "jobs").items():
             section.known(JOB_KEYS)
-            jobs[name] = _job(name, section, section.text("job_group"))
+            jobs[name] = _read_job(name, section, section.text("job_group"))
         for group, section in self._sections(top, "job_groups").items():
             section.known(JOB_KEYS | {"job_names"})
             for name in section.texts("job_names"):
-                if not _NAME.fullmatch(name) or name in (".", ".."):
+                if not _NAME_PATTERN.fullmatch(name):
                     section.reject("job_names", f"{name[:80]!r} is not a valid job name")
                     continue
                 if name in jobs:
                     section.warn("job_names", f"replaces the job {name!r} of {jobs[name].place}")
-                jobs[name] = _job(name, section, group)
+                jobs[name] = _read_job(name, section, group)
         return jobs
 
-    def _groups(self, top: _Section) -> dict[str, int]:
+    def _read_groups(self, top: _Section) -> dict[str, int]:
         groups: dict[str, int] = {}
         for name, section in self._sections(top, "concurrency_groups").items():
             section.known({"max"})
@@ -167,7 +167,7 @@ class _Reader:
         sections: dict[str, _Section] = {}
         for name, value in top.entries(key).items():
             place = self._merged.places.get((key, name), "")
-            if not _NAME.fullmatch(name) or name in (".", ".."):
+            if not _NAME_PATTERN.fullmatch(name):
                 text = f"{name[:80]!r} is not a valid name: use 1 to 64 letters, digits, blanks and . _ - + : @"
                 self.problems.append(Problem(f"{place}: {key}", text))
             elif value is not None and not isinstance(value, dict):
@@ -180,7 +180,7 @@ class _Reader:
 class _Section:
     """An object of the configuration, whose values are checked when they are read."""
 
-    def __init__(self, reader: _Reader, values: Mapping[Any, Any], file: str, path: str) -> None:
+    def __init__(self, reader: _DsariConfigReader, values: Mapping[Any, Any], file: str, path: str) -> None:
         self._reader = reader
         self._values = values
         self.file = file
@@ -190,18 +190,18 @@ class _Section:
         """Warn of unknown keys, and of unknown fields below `dkron`."""
         for key in self._values:
             if key not in keys:
-                self.warn(key[:80], f"is an unknown key{self._fix(key, keys)}")
+                self.warn(key[:80], f"is an unknown key{self._suggest_key(key, keys)}")
         extra = self._values.get("dkron") if "dkron" in keys else None
         if isinstance(extra, dict):
             for field, text in unknown_fields(Job, {"executor": "shell", **extra}):
                 self.warn(f"dkron.{field}", f"is an {text}")
 
-    def _fix(self, key: str, keys: Collection[str]) -> str:
-        ours = _OTHER_NAMES.get(key, "")
-        if ours not in keys and "dkron" in keys and key in _JOB_FIELDS:
+    def _suggest_key(self, key: str, keys: Collection[str]) -> str:
+        corrected = _KEY_CORRECTIONS.get(key, "")
+        if corrected not in keys and "dkron" in keys and key in _JOB_FIELDS:
             return f": write dkron: {{{key}: …}}"
-        close = ours if ours in keys else suggested_field(key, keys)
-        return f": did you mean {close}?" if close else ""
+        similar = corrected if corrected in keys else suggested_field(key, keys)
+        return f": did you mean {similar}?" if similar else ""
 
     def warn(self, key: str, text: str) -> None:
         self._reader.warnings.append(self._problem(key, text))
@@ -229,23 +229,23 @@ class _Section:
     def seconds(self, key: str, default: float) -> float:
         value = self.value(key, default)
         try:
-            seconds = _seconds(value) if isinstance(value, str) else value
+            seconds = _parse_seconds(value) if isinstance(value, str) else value
         except ValueError as error:
             self.reject(key, str(error))
             return default
         if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= MAX_SECONDS:
             self.reject(key, f"must be seconds from 0 to {MAX_SECONDS}, or a duration such as 1h30m")
             return default
-        if isinstance(value, str) and _MINUTES.fullmatch(value):
+        if isinstance(value, str) and _MINUTES_SECONDS_PATTERN.fullmatch(value):
             shown, hours = (format_duration(int(seconds * factor * SECOND)) for factor in (1, 60))
             self.warn(key, f"{value} is read as {shown}, as in dsari: write {shown}, or {hours} if you mean hours")
         return float(seconds)
 
-    def whole(self, key: str, default: int, most: int) -> int:
+    def whole(self, key: str, default: int, maximum: int) -> int:
         value = self.value(key, default)
         number = as_whole(value.replace("_", "") if isinstance(value, str) else value)
-        if type(number) is not int or not 1 <= number <= most:
-            self.reject(key, f"must be a whole number from 1 to {most}")
+        if type(number) is not int or not 1 <= number <= maximum:
+            self.reject(key, f"must be a whole number from 1 to {maximum}")
             return default
         return number
 
@@ -288,12 +288,12 @@ class _Section:
                 self.warn(key, f"contains {', '.join(syntax)}, which needs a shell: {fix}")
         else:
             words = list[str | None]() if value == "" else [None]
-        given = [word for word in words if word is not None]
-        if len(given) < len(words):
+        valid_words = [word for word in words if word is not None]
+        if len(valid_words) < len(words):
             self.reject(key, "is missing" if value is None else "must be a string, or a list of strings and numbers")
-        elif not given or not given[0]:
+        elif not valid_words or not valid_words[0]:
             self.reject(key, "is empty")
-        return shlex.join(given)
+        return shlex.join(valid_words)
 
     def _problem(self, key: str, text: str) -> Problem:
         path = f"{self.path}.{key}" if self.path else key
@@ -302,10 +302,10 @@ class _Section:
 
 
 def _not_an_object(key: str) -> str:
-    return f"must be an object, as in {key}: {{{_EXAMPLES[key]}}}"
+    return f"must be an object, as in {key}: {{{_SECTION_EXAMPLES[key]}}}"
 
 
-def _job(name: str, section: _Section, job_group: str) -> DsariJob:
+def _read_job(name: str, section: _Section, job_group: str) -> DsariJob:
     return DsariJob(
         name=name,
         place=section.file,
@@ -325,9 +325,9 @@ def _job(name: str, section: _Section, job_group: str) -> DsariJob:
     )
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds(text: str) -> float:
     """Read seconds as dsari's YAML has them (1_000, 1:30), or a duration such as 1h30m. Raises ValueError."""
-    if match := _MINUTES.fullmatch(text):
+    if match := _MINUTES_SECONDS_PATTERN.fullmatch(text):
         return int(match[1]) * 60 + float(match[2])
     try:
         return float(text)

@@ -1,4 +1,4 @@
-"""Connects the job directory and trigger files to a server."""
+"""Adds two features of the scheduler dsari to a server: a directory of job definitions, and files that trigger runs."""
 
 from __future__ import annotations
 
@@ -83,11 +83,10 @@ class DsariFeature(Feature):
         await self._triggers.run()
 
     def _directory_faults(self) -> list[str]:
-        """Return what keeps the job directory from being in force. One that is pending only waits for the store."""
+        """Return why the job directory is not fully applied. Merely waiting for the store is not a fault."""
         report = None if self._directory is None else self._directory.report
         if report is None or report.state is SourceState.PENDING or not report.problems:
             return []
-        state = {SourceState.REFUSED: "invalid", SourceState.OUTDATED: "outdated"}.get(
-            report.state, "only partly in force"
-        )
+        labels = {SourceState.REFUSED: "invalid", SourceState.OUTDATED: "outdated"}
+        state = labels.get(report.state, "only partly in force")
         return [f"the job directory {report.directory} is {state}", *report.problems]

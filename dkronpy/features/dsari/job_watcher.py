@@ -1,4 +1,4 @@
-"""Keeps the cluster's jobs in line with a job directory."""
+"""Watches a server's job directory (`--job-dir`), and keeps the cluster's jobs in line with the files in it."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -35,151 +37,144 @@ BATCH: Final = 100
 """The number of jobs handled before other tasks get a turn."""
 
 
+@dataclass(eq=False)
 class JobWriter:
     """Writes the content of the directory `source` while `is_current` returns true. Jobs that have disappeared are
     disabled and marked (`Job.removed_from`); with `delete` they are deleted with their history."""
 
-    def __init__(self, catalog: Catalog, source: str, *, by: str, delete: bool, is_current: Callable[[], bool]) -> None:
-        self._mirror = catalog.mirror
-        self._jobs = catalog.jobs
-        self._groups = catalog.groups
-        self._source = source
-        self._by = by
-        self._delete = delete
-        self._is_current = is_current
+    catalog: Catalog
+    source: str
+    by: str
+    delete: bool
+    is_current: Callable[[], bool]
 
     async def define(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> list[str]:
         """Write the jobs and groups that differ. Returns the problems. Raises StoreError."""
-        problems = [await self._define_group(name, places) for name, places in groups.items()]
-
-        async def put(name: str) -> None:
-            await self._put(jobs[name])
-
-        return [problem for problem in problems if problem] + await self._each(jobs, put)
+        problems = [await self._define_group(name, slots) for name, slots in groups.items()]
+        problems += await self._write_each(jobs, lambda name: self._put(jobs[name]))
+        return [problem for problem in problems if problem]
 
     def missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
         """Return the stored jobs and groups that came from the directory but are no longer in it."""
-        return (
-            [name for name, job in self._mirror.jobs.items() if name not in jobs and self._ours(job.value)],
-            [
-                name
-                for name, group in self._mirror.concurrency_groups.items()
-                if name not in groups and self._ours(group.value)
-            ],
-        )
+        stored_jobs = self.catalog.mirror.jobs.items()
+        stored_groups = self.catalog.mirror.concurrency_groups.items()
+        missing_jobs = [name for name, job in stored_jobs if name not in jobs and self._is_owned(job.value)]
+        missing_groups = [name for name, group in stored_groups if name not in groups and self._is_owned(group.value)]
+        return missing_jobs, missing_groups
 
     async def remove(self, jobs: Iterable[str], groups: Iterable[str]) -> list[str]:
         """Disable or delete missing jobs and groups. Returns the problems. Raises StoreError."""
-        problems = await self._each(jobs, self._remove)
+        problems = await self._write_each(jobs, self._remove)
         for name in groups:
-            if self._is_current():
+            if self.is_current():
                 await self._remove_group(name)
         return problems
 
     def orphans(self, jobs: Mapping[str, Job]) -> list[str]:
         """Return a problem for each job whose parent is no longer in the directory."""
-        known = self._mirror.jobs
+        known = self.catalog.mirror.jobs
         return [
-            f"job {name}: its parent {parent} is disabled, because it is no longer in {self._source}"
+            f"job {name}: its parent {parent} is disabled, because it is no longer in {self.source}"
             for name, job in jobs.items()
             for parent in job.parents
-            if parent in known and known[parent].value.removed_from == self._source
+            if parent in known and known[parent].value.removed_from == self.source
         ]
 
-    def _ours(self, record: Job | ConcurrencyGroup) -> bool:
-        """Return whether to remove it if the directory no longer defines it. With `delete` that includes jobs that
-        another server has only disabled."""
-        return record.source == self._source or (self._delete and record.removed_from == self._source)
+    def _is_owned(self, record: Job | ConcurrencyGroup) -> bool:
+        """Whether a job or group is to be removed once the directory no longer defines it. With `delete`, that includes
+        jobs that another server has only disabled."""
+        return record.source == self.source or (self.delete and record.removed_from == self.source)
 
     async def _put(self, job: Job) -> None:
-        """Raises JobError, StoreError."""
-        current = self._mirror.jobs.get(job.name)
+        """Store a job, unless that would overwrite a different job that a user created. Raises JobError, StoreError."""
+        current = self.catalog.mirror.jobs.get(job.name)
         old = None if current is None else current.value
         if (
             old is not None
-            and _is_users(old)
+            and _is_user_created(old)
             and msgspec.structs.replace(job, since=old.since, created=old.created, source="") != old
         ):
             raise JobError(
                 "name", "a different job of this name exists outside this directory: delete or rename one of them"
             )
-        await self._jobs.put(job, by=self._by)
+        await self.catalog.jobs.put(job, by=self.by)
         if old is not None and old.removed_from:
-            log.info("job is back in its directory: enabled again", extra=self._extra(job.name))
+            log.info("job is back in its directory: enabled again", extra=self._log_fields(job.name))
 
     async def _remove(self, name: str) -> None:
-        """Raises HasDependents, StoreError."""
-        while (job := self._mirror.jobs.get(name)) is not None and self._ours(job.value):
+        """Disable or delete a job. Fails if the store does, or if other jobs depend on a job that is to be deleted."""
+        while (job := self.catalog.mirror.jobs.get(name)) is not None and self._is_owned(job.value):
             try:
-                if self._delete:
-                    await self._jobs.delete(name, by=self._by, expect=job.revision, take=True)
-                    log.warning("job is no longer in its directory: deleted", extra=self._extra(name))
+                if self.delete:
+                    await self.catalog.jobs.delete(name, by=self.by, expect=job.revision, take=True)
+                    log.warning("job is no longer in its directory: deleted", extra=self._log_fields(name))
                 else:
-                    off = msgspec.structs.replace(job.value, source="", removed_from=self._source, disabled=True)
-                    await self._jobs.put(off, by=self._by, expect=job.revision, take=True)
+                    disabled = msgspec.structs.replace(job.value, source="", removed_from=self.source, disabled=True)
+                    await self.catalog.jobs.put(disabled, by=self.by, expect=job.revision, take=True)
                     log.warning(
                         "job is no longer in its directory: disabled until it is back; its history is kept",
-                        extra=self._extra(name),
+                        extra=self._log_fields(name),
                     )
             except (EditConflict, JobNotFound):
                 continue  # changed or deleted in the meantime
             return
 
-    async def _define_group(self, name: str, places: int) -> str:
+    async def _define_group(self, name: str, slots: int) -> str:
         """Define a group. Returns the problem, or an empty string. Raises StoreError."""
-        group = self._mirror.concurrency_groups.get(name)
-        old = ConcurrencyGroup(places) if group is None else group.value
-        if group is not None and _is_users(old) and old.max != places:
+        group = self.catalog.mirror.concurrency_groups.get(name)
+        old = ConcurrencyGroup(slots) if group is None else group.value
+        if group is not None and _is_user_created(old) and old.max != slots:
             return f"concurrency group {name}: a different group of this name exists outside this directory: delete it"
         try:
-            if group is None or (old.max, old.source) != (places, self._source):
-                await self._groups.define(name, places, old.description, by=self._by, source=self._source)
+            if group is None or (old.max, old.source) != (slots, self.source):
+                await self.catalog.groups.define(name, slots, old.description, by=self.by, source=self.source)
         except JobError as error:
             return f"concurrency group {name}: {error}"
         return ""
 
     async def _remove_group(self, name: str) -> None:
-        """Remove a group from the directory. Unless it is deleted, it keeps its limit, because other jobs may use
-        it."""
-        group = self._mirror.concurrency_groups.get(name)
-        if group is None or not self._ours(group.value):
+        """Delete a group, or only detach it from the directory. It then keeps its limit for other jobs that use it."""
+        group = self.catalog.mirror.concurrency_groups.get(name)
+        if group is None or not self._is_owned(group.value):
             return
-        if self._delete:
-            await self._groups.undefine(name, by=self._by, source=self._source)
+        if self.delete:
+            await self.catalog.groups.undefine(name, by=self.by, source=self.source)
         else:
             old = group.value
-            await self._groups.define(name, old.max, old.description, by=self._by, take=True, removed_from=self._source)
-        log.warning("concurrency group %s is no longer in its directory", name, extra=self._extra())
+            await self.catalog.groups.define(
+                name, old.max, old.description, by=self.by, take=True, removed_from=self.source
+            )
+        log.warning("concurrency group %s is no longer in its directory", name, extra=self._log_fields())
 
-    async def _each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
+    async def _write_each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
         """Call `write` for each job while the content is current. Retries jobs that need another one first, such as
         dependents whose parents come later. Returns the problems."""
-        left = list(names)
+        remaining = list(names)
         problems: list[str] = []
-        while left:
-            later: dict[str, JobError] = {}
-            for number, name in enumerate(left, 1):
-                if not self._is_current():
+        while remaining:
+            deferred: dict[str, JobError] = {}
+            for number, name in enumerate(remaining, 1):
+                if not self.is_current():
                     return problems
                 if number % BATCH == 0:
                     await asyncio.sleep(0)
                 try:
                     await write(name)
                 except (ParentNotFound, HasDependents) as error:
-                    later[name] = error
+                    deferred[name] = error
                 except JobError as error:
                     problems.append(f"job {name}: {error}")
-            if len(later) == len(left):
-                return problems + [f"job {name}: {error}" for name, error in later.items()]
-            left = list(later)
+            if len(deferred) == len(remaining):
+                return problems + [f"job {name}: {error}" for name, error in deferred.items()]
+            remaining = list(deferred)
         return problems
 
-    def _extra(self, job: str = "") -> dict[str, str]:
-        return {"directory": self._source} | ({"job": job} if job else {})
+    def _log_fields(self, job: str = "") -> dict[str, str]:
+        return {"directory": self.source} | ({"job": job} if job else {})
 
 
-def _is_users(record: Job | ConcurrencyGroup) -> bool:
-    """Return whether a user created it: it has never belonged to a directory."""
+def _is_user_created(record: Job | ConcurrencyGroup) -> bool:
+    """Whether a job or group has never belonged to a directory."""
     return not (record.source or record.removed_from)
 
 
@@ -191,7 +186,6 @@ def _is_users(record: Job | ConcurrencyGroup) -> bool:
 # are not written, so several servers can follow the same directory.
 
 INTERVAL: Final = 0.5
-"""Seconds between two checks of the directory."""
 RETRY: Final = 5.0
 """Seconds until the same content is applied again, if the store failed or jobs have disappeared."""
 
@@ -210,11 +204,11 @@ class JobWatcher:
         self._sources = Sources(catalog.store, catalog.mirror, time.time_ns)  # the clock that dates this server's files
         self._now = catalog.now
         self._delete = delete
-        self._files = Threads(f"the job directory {path}")
+        self._threads = Threads(f"the job directory {path}")
         self._reload = asyncio.Event()
         self._included: Path | None = None
         """The directory of further files, according to the last configuration."""
-        self._incomplete = ""
+        self._pending_removal_digest = ""
         """The digest of the last applied content, if jobs had disappeared from it."""
 
     def reload(self) -> None:
@@ -224,32 +218,33 @@ class JobWatcher:
     async def run(self) -> None:
         """Follow the directory until cancelled."""
         await self._mirror.loaded.wait()
-        before: object = None
+        previous: object = None
         applied: object = None
         force = False
         while True:
             force = force or self._reload.is_set()
             self._reload.clear()
-            now = await self._files.run(signature, self._path, self._included)
-            if force or (now == before and now != applied):
+            current = await self._threads.run(signature, self._path, self._included)
+            if force or (current == previous and current != applied):
                 settled = await self._sync(force=force)
-                applied, force = (now, False) if settled else (None, force)
-                if not settled:
+                if settled:
+                    applied = current
+                    force = False
+                else:
+                    applied = None
                     await self._sleep(RETRY)
-            before = now
+            previous = current
             await self._sleep(INTERVAL)
 
     async def _sleep(self, seconds: float) -> None:
-        try:
+        with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._reload.wait()
-        except TimeoutError:
-            pass
 
     async def _sync(self, *, force: bool) -> bool:
         """Read the directory and apply it. Returns false if that must be repeated."""
         try:
-            content = await self._files.run(self._read)
+            content = await self._threads.run(self._read)
         except InvalidConfig as error:
             self._report(SourceState.REFUSED, problems=map(str, error.problems))
             return True
@@ -278,7 +273,7 @@ class JobWatcher:
             self._report(SourceState.OUTDATED, content, problems=[newer])
             return True
         self._report(SourceState.APPLIED, content, problems=problems)
-        return not self._incomplete
+        return not self._pending_removal_digest
 
     async def _apply(self, content: Content, *, wait_for_missing: bool) -> list[str]:
         """Write what differs. Removes missing jobs at once, or with `wait_for_missing` when the same content is applied
@@ -293,14 +288,15 @@ class JobWatcher:
         )
         problems = await writer.define(content.jobs, groups)
         missing = writer.missing(content.jobs, groups)
-        if any(missing) and wait_for_missing and self._incomplete != digest:
-            self._incomplete = digest
+        if any(missing) and wait_for_missing and self._pending_removal_digest != digest:
+            self._pending_removal_digest = digest
             return problems
-        self._incomplete = ""
+        self._pending_removal_digest = ""
         return [*problems, *await writer.remove(*missing), *writer.orphans(content.jobs)]
 
     def _read(self) -> Content:
-        """Read and check everything. Runs in a thread, because it can take seconds. Raises InvalidConfig."""
+        """Read and check everything. Runs in a thread, because it can take seconds. Raises DsariConfigError."""
+        # The tables are copied because the event loop changes them while this thread reads.
         return load(
             self._path,
             source=self.report.directory,
@@ -314,18 +310,13 @@ class JobWatcher:
 
     def _report(self, state: SourceState, content: Content | None = None, *, problems: Iterable[str]) -> None:
         old = self.report
-        warnings = () if content is None else tuple(str(warning) for warning in content.warnings)
-        self.report = SourceReport(
-            directory=old.directory,
-            state=state,
-            at=self._now(),
-            digest=old.digest if content is None else content.merged.digest,
-            files=old.files if content is None else content.merged.files,
-            jobs=old.jobs if content is None else tuple(sorted(content.jobs)),
-            problems=tuple(problems),
-            warnings=old.warnings if content is None else warnings,
-        )
-        new = self.report
+        new = msgspec.structs.replace(old, state=state, at=self._now(), problems=tuple(problems))
+        if content is not None:
+            merged = content.merged
+            jobs = tuple(sorted(content.jobs))
+            warnings = tuple(map(str, content.warnings))
+            new = msgspec.structs.replace(new, digest=merged.digest, files=merged.files, jobs=jobs, warnings=warnings)
+        self.report = new
         extra = {"directory": new.directory, "state": new.state.value}
         for warning in new.warnings if new.warnings != old.warnings else ():
             log.warning("job directory: %s", warning, extra=extra)

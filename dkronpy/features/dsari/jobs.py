@@ -1,4 +1,4 @@
-"""Converts dsari's jobs into jobs of the cluster."""
+"""Converts jobs in the format of the scheduler dsari into dkronpy's jobs, for job directories and `dkron import`."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from dkronpy.core.model.names import RECEIVERS, Names, is_made_from, name_for, t
 from dkronpy.core.planner.placement.targeting import JOB_GROUP
 from dkronpy.core.schedule.hashing import earlier_weekday
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 from dkronpy.features.alerts.model.untagged import ANY_SERVER
 from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse
 from dkronpy.features.dsari.config_files import Merged, read
 from dkronpy.features.dsari.rules import Translation, translated
 from dkronpy.features.dsari.values import InvalidConfig, Problem
 
-# ---- Their names.
+# ---- Job names.
 
 
 def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, str]:
-    """Return the name of each job here. Names that would become the same one are numbered.
+    """Map dsari's job names to valid, unique names in dkronpy. Names that would collide are numbered.
 
-    `stored` are the jobs that earlier versions of the configuration have defined. They keep their names, whatever is
-    added or removed, because their history belongs to the name. Nobody else gets the name of a job that was removed."""
+    The `stored` jobs come from earlier versions of the configuration. They keep their names, because their history
+    belongs to the name. For the same reason, the name of a removed job is not reused."""
     former: dict[str, str] = {}
     removed: list[str] = []
     for job in stored:
@@ -45,23 +45,23 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
     return chosen
 
 
-# ---- Their definitions.
+# ---- Job definitions.
 
-_KEYS: Final = {
+_DSARI_KEYS: Final = {
     "schedule": "schedule",
     "timezone": "schedule_timezone",
     "concurrency_groups": "concurrency_groups",
     "executor_config.command": "command",
     "executor_config.env": "environment",
 }
-"""Where dsari's jobs have the fields of ours."""
-_TIMING: Final = ("schedule", "timezone", "hash", "hash_id")
-"""With one of these fields under `dkron`, a job has times of its own."""
+"""Maps the fields of dkronpy's jobs to dsari's keys, for error messages."""
+_TIMING_FIELDS: Final = ("schedule", "timezone", "hash", "hash_id")
+"""If one of these fields is set under the key `dkron`, the job's schedule is not translated."""
 
 
 class Document(NamedTuple):
-    """A job as users write it. `original` is its name in dsari, `place` the file that defines it. An imported job that
-    exists already keeps its own value of the fields `only_new`."""
+    """A converted job. `value` is its JSON for the API, and `original` its name in dsari. An import doesn't overwrite
+    the `suggested_fields` of an existing job."""
 
     name: str
     original: str
@@ -85,7 +85,7 @@ def load(
     directory: Path,
     *,
     source: str,
-    now: int,
+    now: TimeNs,
     stored: Iterable[Job] = (),
     calendars: Container[str] | None = None,
     channels: Container[str] | None = None,
@@ -105,13 +105,13 @@ def load(
                 document.value, now=now, old=known.get(document.name), calendars=calendars, channels=channels
             )
         except SpecError as error:
-            problems += [Problem(_place(document, field), text) for field, text in error.errors]
+            problems += [Problem(_locate(document, field), text) for field, text in error.errors]
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
-            warnings += [Problem(_place(document, field), text) for field, text in warnings_of(job)]
-            warnings += [Problem(_place(document, "schedule"), text) for text in document.translation.differences]
+            warnings += [Problem(_locate(document, field), text) for field, text in warnings_of(job)]
+            warnings += [Problem(_locate(document, "schedule"), text) for text in document.translation.differences]
             if job.hash is Hash.DSARI and (text := earlier_weekday(job.schedule, job.hash_id or job.name)):
-                warnings.append(Problem(_place(document, "schedule"), text))
+                warnings.append(Problem(_locate(document, "schedule"), text))
     if problems:
         raise InvalidConfig(problems)
     return Content(merged, config, converted, jobs, tuple(warnings))
@@ -120,23 +120,23 @@ def load(
 def documents(
     config: DsariConfig, stored: Iterable[Job] = (), running: Mapping[str, Job] | None = None
 ) -> list[Document]:
-    """Convert all jobs. Those in `stored`, from earlier versions of the configuration, keep their names. Those that are
-    `running`, by name, keep their times while their schedule stays the same."""
+    """Convert all jobs. The `stored` jobs, from earlier versions of the configuration, keep their names. The jobs in
+    `running` keep their run times as long as their schedule is unchanged."""
     names = unique_names(config, stored)
     converted: list[Document] = []
     for job in config.jobs:
         explicit = config.extra.keys() | job.extra.keys()
         only_new = tuple(field for field in RECEIVERS if field not in explicit)
         name = names[job.name]
-        own_times = not explicit.isdisjoint(_TIMING)
-        schedule = Translation(job.schedule) if own_times else _schedule(job, (running or {}).get(name))
-        value = _document(name, schedule.schedule, job, config)
+        own_times = not explicit.isdisjoint(_TIMING_FIELDS)
+        schedule = Translation(job.schedule) if own_times else _translate_schedule(job, (running or {}).get(name))
+        value = _build_document(name, schedule.schedule, job, config)
         converted.append(Document(name, job.name, job.place, value, only_new, schedule))
     return converted
 
 
-def _schedule(job: DsariJob, old: Job | None) -> Translation:
-    """Return the job's schedule here. Releases up to 0.2.0 stored RRULEs as they were written."""
+def _translate_schedule(job: DsariJob, old: Job | None) -> Translation:
+    """Translate the job's schedule, unless a release up to 0.2.0 has stored the same RRULE untranslated."""
     new = translated(job.schedule, job.timezone, job.name)
     if old is None or new.schedule == job.schedule or (old.schedule, old.timezone) != (job.schedule, job.timezone):
         return new
@@ -144,16 +144,16 @@ def _schedule(job: DsariJob, old: Job | None) -> Translation:
     return Translation(job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",))
 
 
-def _place(document: Document, field: str) -> str:
+def _locate(document: Document, field: str) -> str:
     """Return where a job's field is in the directory."""
     job = f"{document.place}: jobs.{document.original}"
-    for ours, theirs in _KEYS.items():
-        if field == ours or field.startswith(f"{ours}."):
-            return f"{job}.{theirs}{field[len(ours) :]}"
+    for own_field, dsari_key in _DSARI_KEYS.items():
+        if field == own_field or field.startswith(f"{own_field}."):
+            return f"{job}.{dsari_key}{field[len(own_field) :]}"
     return f"{job}.dkron.{field}" if field else job
 
 
-def _document(name: str, schedule: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
+def _build_document(name: str, schedule: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
     value: dict[str, Any] = {
         "schedule": schedule or "@manually",
         "timezone": job.timezone,
@@ -183,7 +183,7 @@ def _metadata(job: DsariJob) -> dict[str, str]:
 
 
 def _executor_config(job: DsariJob, config: DsariConfig) -> Mapping[str, str]:
-    switches = {
+    flags = {
         "clean_env": True,
         "run_dir": True,
         "output_file": True,
@@ -196,4 +196,4 @@ def _executor_config(job: DsariJob, config: DsariConfig) -> Mapping[str, str]:
         options["timeout"] = format_duration(int(job.max_execution * SECOND))
     if env := {**config.environment, **job.environment}:
         options["env"] = json.dumps(env, ensure_ascii=False)
-    return options | {key: "true" for key, on in switches.items() if on}
+    return options | {key: "true" for key, on in flags.items() if on}

@@ -1,4 +1,4 @@
-"""The records that job directories and trigger files keep in the store."""
+"""Declares the records that job directories and trigger files keep in the store."""
 
 from __future__ import annotations
 
@@ -6,20 +6,22 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.dsari.model import RELEASE_STEP, FileMark, SourceRecord
 from dkronpy.storage.catalog.keys import LOCAL
 from dkronpy.storage.catalog.kinds import Quoted
 
 
-def _corrected_source(source: SourceRecord, now: int) -> SourceRecord:
-    """The record keeps what its release has added to the time. Without that, any older files would count as newer."""
-    added = source.newest - source.newest % RELEASE_STEP
-    return msgspec.structs.replace(source, newest=min(source.newest, added + now))
+def _correct_source_time(source: SourceRecord, now: TimeNs) -> SourceRecord:
+    """Clamp a modification time that a wrong clock has put in the future."""
+    # The release's offset (see `RELEASE_OFFSET_NS`) must stay. Without it, any older files would count as newer.
+    release_offset = source.newest - source.newest % RELEASE_STEP
+    return msgspec.structs.replace(source, newest=min(source.newest, release_offset + now))
 
 
-SOURCES: Final = Quoted("sources", SourceRecord, LOCAL, correct_times=_corrected_source)
+SOURCES: Final = Quoted("sources", SourceRecord, LOCAL, correct_times=_correct_source_time)
 """The version of each job directory that is in force."""
 FILE_MARKS: Final = Quoted("files", FileMark, LOCAL, mirrored=False)
-"""The newest trigger file that each server has carried out."""
+"""The number of the last trigger file that each server has handled."""
 
 KINDS: Final = (SOURCES, FILE_MARKS)

@@ -1,4 +1,4 @@
-"""Gauges of the job directory."""
+"""Exports Prometheus gauges about the directory from which a server reads job definitions (`--job-dir`)."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from dkronpy.features.dsari.model import SourceReport, SourceState
 
 
 class JobDirectoryGauges(Collector):
-    """The state of the server's job directory."""
-
     def __init__(self, report: Callable[[], SourceReport]) -> None:
         self._report = report
 

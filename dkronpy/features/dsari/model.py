@@ -1,4 +1,4 @@
-"""The records of job directories and trigger files."""
+"""Defines the records about job directories (a "source" of job definitions) and about files that trigger runs."""
 
 from __future__ import annotations
 
@@ -7,21 +7,22 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.core.values.units import TimeNs
+
 RELEASE_STEP: Final = 1 << 61
 AHEAD: Final = 4 * RELEASE_STEP
-"""Added to the times in the store (ns). A release that reads the same files differently raises it by one step. So
-the newest release decides as soon as one of its servers has the directory: older ones report that their files are
-outdated, and neither change its jobs back nor remove those that only newer servers find."""
+"""This offset is added to the modification times in the store. A release that reads the same files differently raises
+it by one step, so that its servers win during an upgrade. Older servers then report their files as outdated, instead of
+changing the jobs back."""
 
 
 class SourceRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The version of a job directory that is in force if several servers have the directory. `digest` identifies the
-    content, `newest` (ns) is when its files last changed. `since` (ns) and `by` say when, and from which server, it was
-    taken."""
+    """The version of a job directory that applies if several servers have the directory. `digest` identifies the
+    content, and `newest` is its modification time. The server `by` supplied it at the time `since`."""
 
     digest: str
-    newest: int
-    since: int
+    newest: TimeNs
+    since: TimeNs
     by: str
 
 
@@ -47,11 +48,11 @@ class SourceState(StrEnum):
 
 
 class SourceReport(msgspec.Struct, frozen=True):
-    """`at` (ns) is the time of the last check. `jobs` are the names of the jobs that the directory defines."""
+    """The result of reading a job directory at the time `at`. `jobs` are the names of the jobs that it defines."""
 
     directory: str
     state: SourceState = SourceState.PENDING
-    at: int = 0
+    at: TimeNs = 0
     digest: str = ""
     files: tuple[str, ...] = ()
     jobs: tuple[str, ...] = ()

@@ -1,8 +1,8 @@
-"""Writes dsari's RRULEs so that they fire when they do in dsari.
+"""Rewrites iCalendar recurrence rules (RRULEs) so that they fire at the same times as in the scheduler dsari.
 
-dsari starts a rule at the latest moment whose second of the day in UTC is derived from the job's name. So what a rule
-leaves open follows UTC, and what it names follows the job's zone. A schedule with `hash: dsari` reads both on the
-job's clock, and stored jobs rely on that. So the schedule is rewritten, into a form that every release reads."""
+dsari derives a rule's start time from the job's name, in UTC. So the parts of the time that a rule omits follow UTC,
+while the parts that it specifies follow the job's time zone. dkronpy's `hash: dsari` uses the job's zone for both, and
+stored jobs rely on that. So this module adds a TZ or DTSTART prefix to the rule, which every release can read."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from dkronpy.core.schedule.recurrence import Frequency, Recurrence
 from dkronpy.core.schedule.zones import DAY, Span, Zone, zone_or_default
 from dkronpy.core.values.units import SECOND
 
-_YEAR: Final = range(1_798_761_600, 1_830_297_600)
+_SAMPLE_YEAR_SECONDS: Final = range(1_798_761_600, 1_830_297_600)
 """The seconds of 2027, in which fires are compared. With a fixed year, the same files always give the same jobs."""
-_STRIDE: Final = 25 * 3600
-"""Seconds between two comparisons. They reach every hour of every weekday."""
-_SECONDS: Final = {Frequency.DAILY: DAY, Frequency.HOURLY: 3600, Frequency.MINUTELY: 60, Frequency.SECONDLY: 1}
-_DAYS: Final = re.compile(r"BY(?:DAY|MONTHDAY|YEARDAY|WEEKNO)=", re.IGNORECASE)
-_UNTIL: Final = re.compile(r"UNTIL=\w+", re.IGNORECASE)
+_SAMPLE_STEP_SECONDS: Final = 25 * 3600
+"""Comparing fires every 25 hours reaches every hour of every weekday."""
+_UNIT_SECONDS: Final = {Frequency.DAILY: DAY, Frequency.HOURLY: 3600, Frequency.MINUTELY: 60, Frequency.SECONDLY: 1}
+_BY_DAY_PATTERN: Final = re.compile(r"BY(?:DAY|MONTHDAY|YEARDAY|WEEKNO)=", re.IGNORECASE)
+_UNTIL_PATTERN: Final = re.compile(r"UNTIL=\w+", re.IGNORECASE)
 
 
 class Translation(NamedTuple):
@@ -42,12 +42,13 @@ def translated(text: str, timezone: str, job: str) -> Translation:
         return Translation(text)
     try:
         rules = parse_icalendar(text, zone_or_default(timezone), job, Hash.DSARI).rules
-    except ScheduleError:  # the check of the job reports it
+    except ScheduleError:  # the job's validation reports this error
         return Translation(text)
-    spans = list(_spans(zone_or_default(timezone)))
-    endless = _UNTIL.sub("UNTIL=22000101", text)
-    starts = list(_starts(job, sorted({span.offset for span in spans})))
-    start = next((start for start in starts if _agrees(start, endless, timezone, job, spans)), None)
+    spans = list(_constant_offset_spans(zone_or_default(timezone)))
+    # A rule that ends before the sample year would have no fires to compare.
+    endless = _UNTIL_PATTERN.sub("UNTIL=22000101", text)
+    starts = list(_candidate_prefixes(job, sorted({span.offset for span in spans})))
+    start = next((start for start in starts if _fires_like_dsari(start, endless, timezone, job, spans)), None)
     notes: list[str] = []
     if start is None:
         start = starts[-1]
@@ -66,51 +67,51 @@ def translated(text: str, timezone: str, job: str) -> Translation:
     return Translation(start + text, tuple(notes), reason if start else "")
 
 
-def _starts(job: str, offsets: Sequence[int]) -> Iterator[str]:
-    """Yield what may precede the rule, the simplest first. The last one is right at least outside summer time."""
+def _candidate_prefixes(job: str, offsets: Sequence[int]) -> Iterator[str]:
+    """Yield candidate prefixes for the rule, the simplest first. The last is right at least outside summer time."""
     yield ""
     yield "TZ=UTC "
     for offset in offsets:
         if offset % 3600 == 0:
-            yield _start(job, offset, f";TZID=Etc/GMT{-offset // 3600:+}")
-    yield _start(job, offsets[0])
+            yield _dtstart(job, offset, f";TZID=Etc/GMT{-offset // 3600:+}")
+    yield _dtstart(job, offsets[0])
 
 
-def _start(job: str, offset: int, parameters: str = "") -> str:
+def _dtstart(job: str, offset: int, parameters: str = "") -> str:
     """Return the line that starts a rule at dsari's time of day, on a clock that is `offset` seconds ahead of UTC."""
     day, second = divmod(anchor(job, Hash.DSARI), DAY)
     start = datetime.fromtimestamp(day * DAY + (second + offset) % DAY, UTC)
     return f"DTSTART{parameters}:{start:%Y%m%dT%H%M%S} "
 
 
-def _spans(where: Zone) -> Iterator[Span]:
+def _constant_offset_spans(zone: Zone) -> Iterator[Span]:
     """Yield the parts of the year in which the zone's offset is constant, without the days around its changes."""
-    second = _YEAR.start
-    while second < _YEAR.stop:
-        span = where.span(second)
-        yield span._replace(start=second + DAY, end=min(span.end, _YEAR.stop) - DAY)
+    second = _SAMPLE_YEAR_SECONDS.start
+    while second < _SAMPLE_YEAR_SECONDS.stop:
+        span = zone.span(second)
+        yield span._replace(start=second + DAY, end=min(span.end, _SAMPLE_YEAR_SECONDS.stop) - DAY)
         second = span.end
 
 
-def _agrees(start: str, text: str, timezone: str, job: str, spans: Sequence[Span]) -> bool:
+def _fires_like_dsari(start: str, text: str, timezone: str, job: str, spans: Sequence[Span]) -> bool:
     """Return whether the rule with this start has dsari's fires in all spans."""
     try:
-        ours = parse(start + text, timezone, job=job, hash=Hash.DSARI)
-        dsaris = [parse(_start(job, span.offset) + text, timezone, job=job, hash=Hash.DSARI) for span in spans]
+        candidate = parse(start + text, timezone, job=job, hash=Hash.DSARI)
+        references = [parse(_dtstart(job, span.offset) + text, timezone, job=job, hash=Hash.DSARI) for span in spans]
     except ScheduleError:  # with this start, the rule never fires
         return False
-    for span, theirs in zip(spans, dsaris, strict=True):
+    for span, reference in zip(spans, references, strict=True):
         time, end = span.start * SECOND, span.end * SECOND
         while time < end:
-            fire, other = (min(schedule.next(time) or end, end) for schedule in (ours, theirs))
+            fire, other = (min(schedule.next(time) or end, end) for schedule in (candidate, reference))
             if fire != other:
                 return False
-            time = max(time + _STRIDE * SECOND, fire)
+            time = max(time + _SAMPLE_STEP_SECONDS * SECOND, fire)
     return True
 
 
 def _depends_on_start(rule: Recurrence, text: str) -> bool:
     """Return whether dsari's fires depend on the day on which it starts the rule."""
-    if rule.frequency in _SECONDS:
-        return DAY % (_SECONDS[rule.frequency] * rule.interval) != 0
-    return rule.interval > 1 or _DAYS.search(text) is None
+    if rule.frequency in _UNIT_SECONDS:
+        return DAY % (_UNIT_SECONDS[rule.frequency] * rule.interval) != 0
+    return rule.interval > 1 or _BY_DAY_PATTERN.search(text) is None

@@ -1,27 +1,27 @@
-"""Decides whose files count when several servers have the same directory of jobs."""
+"""Decides which server's files apply when several servers have different versions of the same job directory."""
 
 from __future__ import annotations
 
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.dsari.kinds import SOURCES
 from dkronpy.features.dsari.model import AHEAD, SourceRecord
 from dkronpy.storage.catalog.writing import Writer
 
 
 class Sources(Writer):
-    """The files that changed last count. If two sets are equally old, the one with the larger digest counts, so that
-    all servers decide alike."""
+    """Stores the current version of each directory. The newest files win, and the larger digest breaks a tie."""
 
     def holds(self, directory: str, digest: str) -> bool:
-        """Whether the files with this digest count, as far as this server knows."""
+        """Whether the version with this digest is the current one, as far as this server knows."""
         source = self._mirror.table(SOURCES).get(directory)
         return source is not None and source.value.digest == digest
 
-    async def claim(self, directory: str, digest: str, newest: int, *, by: str, force: bool) -> bool:
-        """Make these files count, unless another server has newer ones. With `force`, make them count in any case.
-        Return whether they count."""
+    async def claim(self, directory: str, digest: str, modified_at: TimeNs, *, by: str, force: bool) -> bool:
+        """Make a version the current one, unless another server's is newer and `force` is false. Return whether the
+        version is current afterwards."""
 
         def make(old: SourceRecord | None) -> SourceRecord:
-            changed = newest + AHEAD
+            changed = modified_at + AHEAD
             if old is not None:
                 if old.digest == digest:
                     return old

@@ -1,4 +1,4 @@
-"""Watches a directory of dsari's trigger files."""
+"""Starts a run of a job for each file that appears in the trigger directory, as the scheduler dsari does."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from urllib.parse import quote, unquote
 from dkronpy.core.model.requests import to_trigger
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.units import MILLISECOND, MINUTE, TimeNs
 from dkronpy.features.dsari.kinds import FILE_MARKS
 from dkronpy.features.dsari.model import FileMark
 from dkronpy.features.dsari.trigger_parser import MAX_FILE, parse
@@ -41,17 +42,14 @@ FILES: Final = ("trigger.json", "trigger.yaml", "trigger.yml")
 BAD: Final = "bad"
 """The subdirectory for invalid files, each with its error beside it."""
 KEPT_BAD: Final = 100
-"""The most invalid files kept for each job."""
-_CLAIM: Final = re.compile(r"\.claim-([0-9]{20})-([A-Za-z0-9_.~%-]+)(\.json|\.yaml)", re.ASCII)
+_CLAIM_NAME_PATTERN: Final = re.compile(r"\.claim-([0-9]{20})-([A-Za-z0-9_.~%-]+)(\.json|\.yaml)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """An unclaimed file. `written_at` is in ns."""
-
     job: str
     name: str
-    written_at: int
+    written_at: TimeNs
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,12 +60,16 @@ class Claim:
     node: str
     number: int
     suffix: str
-    since: int = 0
-    """When it was claimed (ns), by the clock of the file system."""
+    since: TimeNs = 0
+    """The time of the claim, by the clock of the file system."""
 
     @property
     def name(self) -> str:
         return f".claim-{self.number:020d}-{quote(self.node, safe='')}{self.suffix}"
+
+
+class _NoJobDirectoryError(FileNotFoundError):
+    """A job's trigger directory is gone, or is not a real directory."""
 
 
 class TriggerDirectory:
@@ -79,31 +81,29 @@ class TriggerDirectory:
     def scan(self) -> tuple[list[Claim], list[Waiting]]:
         """Return the claimed and the unclaimed files, oldest first."""
         claims: list[Claim] = []
-        waiting: list[Waiting] = []
-        for job in self._jobs():
+        unclaimed: list[Waiting] = []
+        for job in self._list_jobs():
             try:
-                with self._opened(job) as directory:
-                    for name in () if directory is None else os.listdir(directory):
-                        self._classify(job, name, directory, claims, waiting)
+                with suppress(_NoJobDirectoryError), self._open_job_dir(job) as directory:
+                    for name in os.listdir(directory):
+                        self._classify(job, name, directory, claims, unclaimed)
             except PermissionError as error:  # skip only this job
                 log.debug("cannot read the trigger directory of %s: %s", ascii(job), error)
         claims.sort(key=lambda claim: claim.number)
-        return claims, sorted(waiting, key=lambda file: (file.written_at, file.job, file.name))
+        return claims, sorted(unclaimed, key=lambda file: (file.written_at, file.job, file.name))
 
-    def _classify(
-        self, job: str, name: str, directory: int | None, claims: list[Claim], waiting: list[Waiting]
-    ) -> None:
-        match = _CLAIM.fullmatch(name)
+    def _classify(self, job: str, name: str, directory: int, claims: list[Claim], unclaimed: list[Waiting]) -> None:
+        match = _CLAIM_NAME_PATTERN.fullmatch(name)
         if match is None and name not in FILES:
             return
         try:
-            about = os.stat(name, dir_fd=directory, follow_symlinks=False)
+            status = os.stat(name, dir_fd=directory, follow_symlinks=False)
         except FileNotFoundError:
             return
         if match is None:
-            waiting.append(Waiting(job, name, about.st_mtime_ns))
+            unclaimed.append(Waiting(job, name, status.st_mtime_ns))
             return
-        claim = Claim(job, unquote(match[2]), int(match[1]), match[3], about.st_ctime_ns)
+        claim = Claim(job, unquote(match[2]), int(match[1]), match[3], status.st_ctime_ns)
         if claim.name == name:
             claims.append(claim)
 
@@ -111,42 +111,41 @@ class TriggerDirectory:
         """Claim a file. Returns None if another server was faster."""
         suffix = ".json" if file.name.endswith(".json") else ".yaml"  # releases before 0.2.0 know no other
         claim = Claim(file.job, node, number, suffix)
-        return claim if self._rename(file.job, file.name, claim.name) else None
+        try:
+            with self._open_job_dir(file.job) as directory:
+                os.rename(file.name, claim.name, src_dir_fd=directory, dst_dir_fd=directory)
+        except FileNotFoundError:
+            return None
+        return claim
 
-    def read(self, claim: Claim) -> tuple[bytes, int] | None:
-        """Return a claimed file's content and when it was written (ns). Returns None if it is gone because another
+    def read(self, claim: Claim) -> tuple[bytes, TimeNs] | None:
+        """Return a claimed file's content and when it was written. Returns None if it is gone because another
         server has handled it. Raises ValueError if it can't be read or is not a regular file."""
-        with self._opened(claim.job) as directory:
-            if directory is None:
-                return None
+        with suppress(FileNotFoundError), self._open_job_dir(claim.job) as directory:
             try:
                 flags = os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC
                 descriptor = os.open(claim.name, flags, dir_fd=directory)
-            except FileNotFoundError:
-                return None
             except OSError as error:
                 if error.errno not in (errno.ELOOP, errno.ENXIO, errno.EACCES, errno.EPERM):
                     raise
                 raise ValueError(f"can't be read: {error.strerror}") from None
-            about = os.fstat(descriptor)
-            if not stat.S_ISREG(about.st_mode):
+            status = os.fstat(descriptor)
+            if not stat.S_ISREG(status.st_mode):
                 os.close(descriptor)
                 raise ValueError("is not a regular file")
             with open(descriptor, "rb") as file:
-                return file.read(MAX_FILE + 1), about.st_mtime_ns
+                return file.read(MAX_FILE + 1), status.st_mtime_ns
+        return None
 
     def remove(self, claim: Claim) -> None:
         """Delete a claimed file that has been handled."""
-        with self._opened(claim.job) as directory:
-            if directory is not None:
-                with suppress(FileNotFoundError):  # another server has done so
-                    os.unlink(claim.name, dir_fd=directory)
+        # Another server may have deleted the file already.
+        with suppress(FileNotFoundError), self._open_job_dir(claim.job) as directory:
+            os.unlink(claim.name, dir_fd=directory)
 
     def set_aside(self, claim: Claim, error: str) -> str:
         """Move an invalid file to the subdirectory `bad`, with its error beside it. Returns its new path."""
-        with self._opened(claim.job) as directory:
-            if directory is None:
-                return ""
+        with suppress(_NoJobDirectoryError), self._open_job_dir(claim.job) as directory:
             with suppress(FileExistsError):
                 os.mkdir(BAD, 0o755, dir_fd=directory)
             flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -162,22 +161,14 @@ class TriggerDirectory:
             finally:
                 os.close(bad)
             return str(self._directory / claim.job / BAD / (stem + claim.suffix))
+        return ""
 
-    def _jobs(self) -> list[str]:
+    def _list_jobs(self) -> list[str]:
         try:
             with os.scandir(self._directory) as entries:
                 return sorted(entry.name for entry in entries if entry.is_dir(follow_symlinks=False))
         except FileNotFoundError:
             return []
-
-    def _rename(self, job: str, old: str, new: str) -> bool:
-        with self._opened(job) as directory:
-            try:
-                if directory is not None:
-                    os.rename(old, new, src_dir_fd=directory, dst_dir_fd=directory)
-            except FileNotFoundError:
-                return False
-            return directory is not None
 
     def _write(self, directory: int, name: str, content: bytes) -> None:
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
@@ -185,19 +176,15 @@ class TriggerDirectory:
             file.write(content)
 
     @contextmanager
-    def _opened(self, job: str) -> Generator[int | None]:
-        """Open a job's directory. Yields None if it does not exist or is not a directory."""
+    def _open_job_dir(self, job: str) -> Generator[int]:
+        """Open a job's directory, and yield its file descriptor."""
         try:
             flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
             descriptor = os.open(self._directory / job, flags)
-        except (FileNotFoundError, NotADirectoryError):
-            yield None
-            return
         except OSError as error:
-            if error.errno != errno.ELOOP:
-                raise
-            yield None
-            return
+            if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP):
+                raise _NoJobDirectoryError from error
+            raise
         try:
             yield descriptor
         finally:
@@ -212,35 +199,27 @@ class TriggerDirectory:
 # handle the file, because only one can commit.
 
 INTERVAL: Final = 1.0
-"""Seconds between two scans of the directory."""
-SETTLED: Final = 500_000_000
-"""A file must be unchanged for this time (ns), because its author may still be writing it."""
-ORPHANED: Final = 60_000_000_000
-"""After this time (ns), a server handles the claims of another one, which has stopped."""
+SETTLED: Final = 500 * MILLISECOND
+"""A file must be unchanged for this time, because its author may still be writing it."""
+ORPHANED: Final = MINUTE
+"""After this time, a server assumes that the server which claimed a file has stopped, and handles the file itself."""
 MAX_NUMBER: Final = 1 << 63
-"""Claims with this number or more are ignored. No server made them, because numbers start from a clock's ns."""
+"""Claims from this number on are ignored. No server made them, because its numbers are timestamps."""
 
 
+@dataclass(eq=False)
 class TriggerWatcher:
-    """Handles the trigger files of the server `node`. `now` returns ns since the epoch."""
+    """Handles trigger files on the server `node`."""
 
-    def __init__(
-        self,
-        directory: TriggerDirectory,
-        node: str,
-        store: Store,
-        mirror: Mirror,
-        requests: Requests,
-        now: Callable[[], int],
-    ) -> None:
-        self._directory = directory
-        self._node = node
-        self._store = store
-        self._mirror = mirror
-        self._keys = mirror.keys
-        self._requests = requests
-        self._now = now
-        self._files = Threads("the trigger directory")
+    directory: TriggerDirectory
+    node: str
+    store: Store
+    mirror: Mirror
+    requests: Requests
+    now: Callable[[], TimeNs]
+
+    def __post_init__(self) -> None:
+        self._threads = Threads("the trigger directory")
         self._wake = asyncio.Event()
         self.fault = ""
         """Why the last scan failed; empty if it did not."""
@@ -255,41 +234,39 @@ class TriggerWatcher:
         while True:
             self._wake.clear()
             try:
-                if self._mirror.healthy:
+                if self.mirror.healthy:
                     await self.scan()
                 self._report("")
             except (OSError, StoreError) as error:
                 self._report(str(error))
-            try:
+            with suppress(TimeoutError):
                 async with asyncio.timeout(INTERVAL):
                     await self._wake.wait()
-            except TimeoutError:
-                pass
 
     async def scan(self) -> None:
         """Handle all files. Raises OSError or StoreError; the next scan then continues."""
-        claims, waiting = await self._files.run(self._directory.scan)
+        claims, unclaimed = await self._threads.run(self.directory.scan)
         last = 0
         for claim in claims:
             if claim.number >= MAX_NUMBER:
                 continue
-            ours = claim.node == self._node
-            last = claim.number if ours else last
-            if ours or not 0 <= self._now() - claim.since < ORPHANED:
-                await self._try(claim)
-        for file in waiting:
-            if 0 <= self._now() - file.written_at < SETTLED:
+            is_own = claim.node == self.node
+            last = claim.number if is_own else last
+            if is_own or not 0 <= self.now() - claim.since < ORPHANED:
+                await self._try_handle(claim)
+        for file in unclaimed:
+            if 0 <= self.now() - file.written_at < SETTLED:
                 continue
             # After a clock is set back, numbers must still be above the mark.
-            number = max(self._now(), last + 1, 1 + (await self._mark(self._node))[0])
-            claim = await self._files.run(self._directory.claim, file, self._node, number)
+            number = max(self.now(), last + 1, 1 + (await self._read_mark(self.node))[0])
+            claim = await self._threads.run(self.directory.claim, file, self.node, number)
             if claim is not None:
-                await self._try(claim)
+                await self._try_handle(claim)
                 last = number
 
-    async def _try(self, claim: Claim) -> None:
-        """Handle a claim. If its file can't be accessed, continue with the others; once a later one is done, this one
-        counts as done too."""
+    async def _try_handle(self, claim: Claim) -> None:
+        """Handle a claim, and only log it if its file can't be accessed. Once a later claim raises the server's mark,
+        this claim counts as handled, too."""
         try:
             await self._handle(claim)
             self._stuck.discard(claim.name)
@@ -304,53 +281,53 @@ class TriggerWatcher:
 
     async def _handle(self, claim: Claim) -> None:
         while True:
-            mark, revision = await self._mark(claim.node)
+            mark, revision = await self._read_mark(claim.node)
             if claim.number <= mark:
                 break
             try:
-                read = await self._files.run(self._directory.read, claim)
+                read = await self._threads.run(self.directory.read, claim)
                 if read is None:
                     return  # another server has handled it
                 group = await self._trigger(claim, revision, *read)
             except (SpecError, JobError, ValueError) as error:
-                place = await self._files.run(self._directory.set_aside, claim, str(error))
-                extra = {"job": ascii(claim.job), "file": ascii(place)}
+                new_path = await self._threads.run(self.directory.set_aside, claim, str(error))
+                extra = {"job": ascii(claim.job), "file": ascii(new_path)}
                 log.warning("invalid trigger file moved aside: %s", ascii(str(error)), extra=extra)
                 return
             if group is not None:
                 log.info("run triggered by a file", extra={"job": claim.job, "group": group})
                 break
-        await self._files.run(self._directory.remove, claim)
+        await self._threads.run(self.directory.remove, claim)
 
-    async def _trigger(self, claim: Claim, revision: int, content: bytes, written_at: int) -> int | None:
-        """Trigger the run if the server's mark still has this revision. Returns its group, or None if something has
+    async def _trigger(self, claim: Claim, revision: int, content: bytes, written_at: TimeNs) -> int | None:
+        """Trigger the run if the server's mark still has this revision. Return its number, or None if something has
         changed in the meantime.
 
         Raises SpecError, JobError or ValueError for an invalid file."""
-        target = find_job(self._mirror, claim.job)
+        target = find_job(self.mirror, claim.job)
         if target is None:
             raise JobNotFound(claim.job)
-        now, timezone = self._now(), target.value.timezone
+        now, timezone = self.now(), target.value.timezone
         spec, data, warnings = await asyncio.to_thread(
             parse, content, claim.suffix, written_at=min(written_at, now), now=now, timezone=timezone
         )
         for warning in warnings:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
-        by, key = claim.node, self._keys.of(FILE_MARKS)(claim.node)
-        return await self._requests.trigger(
+        by, key = claim.node, self.mirror.keys.of(FILE_MARKS)(claim.node)
+        return await self.requests.trigger(
             target.value.name,
             lambda job, now: to_trigger(spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, past=True),
             guards=[Guard(key, revision)],
             beside=[Put(key, encode(FileMark(claim.number)))],
         )
 
-    async def _mark(self, node: str) -> tuple[int, int]:
+    async def _read_mark(self, node: str) -> tuple[int, int]:
         """Return a server's mark and its revision."""
-        entry = await self._store.get(self._keys.of(FILE_MARKS)(node))
+        entry = await self.store.get(self.mirror.keys.of(FILE_MARKS)(node))
         return (0, 0) if entry is None else (FILE_MARKS.decode(entry.value).claim, entry.revision)
 
-    def _report(self, failing: str) -> None:
+    def _report(self, fault: str) -> None:
         """Log when handling trigger files starts to fail."""
-        if failing and failing != self.fault:
-            log.warning("cannot handle trigger files, retrying: %s", ascii(failing))
-        self.fault = failing
+        if fault and fault != self.fault:
+            log.warning("cannot handle trigger files, retrying: %s", ascii(fault))
+        self.fault = fault

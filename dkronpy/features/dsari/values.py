@@ -1,4 +1,4 @@
-"""Problems and values in dsari's configuration."""
+"""Defines the errors and value conversions that the parsers of job directories and of trigger files share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from dkronpy.core.values.scalars import kind, text_of
 
 
 class Problem(NamedTuple):
-    """`place` is the file and, if known, the key; "" stands for the whole directory."""
+    """An error or a warning. `location` is the file and, if known, the key; "" stands for the whole directory."""
 
     place: str
     text: str
@@ -33,7 +33,6 @@ class InvalidConfig(Exception):
 # ---- Variables, and other values that are used as text.
 
 MAX_BITS: Final = 1000
-"""The largest whole number, in bits."""
 
 
 def read_environment(value: object, reject: Callable[[str, str], object]) -> dict[str, str]:

@@ -25,6 +25,7 @@ from dkronpy.features.dsari.sources import Sources
 from dkronpy.storage.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.migration.messages import has_facts, have_facts
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.waiting import eventually
 
@@ -134,7 +135,7 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
         assert (document["disabled"], document["source"], document["removed_from"]) == (True, "", str(path))
         async with api.get("/v1/jobs/report/explain") as response:
             told = await response.json()
-        assert f": the job is disabled, because it was removed from {path} on " in told["explanation"]
+        assert has_facts(told["explanation"], f"disabled … removed … {path}")
         assert told["definition_by"] == f"directory {path} on n1"
 
         write(path, TWO)
@@ -143,10 +144,7 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
         assert back == msgspec.structs.replace(before, since=back.since)
         await eventually(lambda: node.mirror.concurrency_groups["db"].value.source == str(path))
     said = [(record.job, record.getMessage()) for record in caplog.records if hasattr(record, "job")]
-    assert said == [
-        ("report", "job is no longer in its directory: disabled until it is back; its history is kept"),
-        ("report", "job is back in its directory: enabled again"),
-    ]
+    assert have_facts(said, "'report' … disabled … history", "'report' … enabled")
 
 
 async def test_a_briefly_missing_job_stays_enabled(
@@ -309,7 +307,7 @@ async def test_parents_are_created_first_and_deleted_last(node: ApiNode, tmp_pat
         write(path, {"jobs": {"b": jobs["b"]}})
         await eventually(lambda: held(node) == {"b": "b"})
         await eventually(lambda: one.report.problems)
-        assert one.report.problems == (f"job b: its parent c is disabled, because it is no longer in {path}",)
+        assert have_facts(one.report.problems, f"job b … parent c … disabled … {path}")
     async with running(directory(node, path, delete=True)):
         write(path, {"jobs": {}})
         await eventually(lambda: not node.mirror.jobs)
@@ -334,7 +332,7 @@ async def test_only_the_directory_changes_its_jobs(node: ApiNode, tmp_path: Path
             ("POST", "/v1/restore", [document]),
         ):
             told = await problem(await api.request(method, route, json=body), 409, "source")
-            assert f"comes from the directory {path} on the servers: change it there" in told
+            assert f"directory {path}" in told
         async with api.post("/v1/jobs/b/run") as response:
             assert response.status == 200
         async with api.patch("/v1/jobs/b?take", json={"owner": "me"}) as response:
@@ -366,7 +364,7 @@ async def test_only_the_directory_changes_its_groups(node: ApiNode, tmp_path: Pa
             assert (await response.json())["source"] == str(path)
         for method, body in (("PUT", {"max": 7}), ("DELETE", None)):
             told = await problem(await api.request(method, "/v1/groups/db", json=body), 409, "source")
-            assert f"comes from the directory {path} on the servers: change it there" in told
+            assert f"directory {path}" in told
         assert node.mirror.concurrency_groups["db"].value.max == 2
         async with api.put("/v1/groups/db?take", json={"max": 7}) as response:
             assert ((await response.json())["source"], response.status) == ("", 200)

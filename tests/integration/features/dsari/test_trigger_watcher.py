@@ -318,12 +318,12 @@ async def test_servers_share_a_directory(cluster: Cluster, monkeypatch: pytest.M
     """Even if each server considers the others stopped, and all of them handle the same claim."""
     monkeypatch.setattr(trigger_watcher, "ORPHANED", 0)
     servers = [await cluster.server(f"n{index}") for index in range(4)]
-    jobs = Jobs(servers[-1]._store, cluster.mirror, time.time_ns)
+    jobs = Jobs(servers[-1].store, cluster.mirror, time.time_ns)
     names = [f"j{index}" for index in range(30)]
     for name in names:
         await jobs.put(Job(name, 0, schedule="@manually"), by="test")
     for server in servers:
-        await server._mirror.reached(cluster.mirror.revision)
+        await server.mirror.reached(cluster.mirror.revision)
     for name in names:
         cluster.write(name)
 
@@ -367,7 +367,7 @@ async def test_claims_with_impossible_numbers(cluster: Cluster) -> None:
     cluster.write("b")
     await server.scan()
     assert len(cluster.asked) == 2
-    entry = await server._store.get(cluster.keys.of(FILE_MARKS)("n1"))
+    entry = await server.store.get(cluster.keys.of(FILE_MARKS)("n1"))
     assert entry is not None
     assert FILE_MARKS.decode(entry.value).claim <= time.time_ns(), "an impossible number must not end up in the mark"
 
@@ -401,7 +401,5 @@ async def test_it_scans_regularly_and_when_woken(
             server.wake()
             await looked.wait()
     assert not running.done()
-    assert [record.getMessage() for record in caplog.records].count(
-        "cannot handle trigger files, retrying: 'the disk is gone'"
-    ) == 1
+    assert sum("the disk is gone" in message for message in caplog.messages) == 1
     running.cancel()

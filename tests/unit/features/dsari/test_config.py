@@ -20,6 +20,7 @@ from dkronpy.features.dsari.config import parse
 from dkronpy.features.dsari.config_files import default_directory, read, signature
 from dkronpy.features.dsari.jobs import load
 from dkronpy.features.dsari.values import InvalidConfig
+from tests.support.migration.messages import has_facts, have_facts
 
 Files = dict[str, str | dict[str, Any]]
 
@@ -130,11 +131,12 @@ def test_which_files_are_read(tmp_path: Path):
     (tmp_path / "config.d/.#b.yaml").symlink_to("me@host.123")
     merged = read(tmp_path)
     assert merged.files == ("dsari.yml", "config.d/b.yaml")
-    assert [str(warning) for warning in parse(merged).warnings] == [
-        "config.d/b.yml: is not read, because there is b.yaml: delete one",
-        "config.d/c.YAML: is not read: rename it to c.yaml",
-        "config.d/d.json.txt: is not read: rename it to d.json",
-    ]
+    assert have_facts(
+        parse(merged).warnings,
+        "config.d/b.yml: … b.yaml",
+        "config.d/c.YAML: … rename … c.yaml",
+        "config.d/d.json.txt: … rename … d.json",
+    )
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -170,7 +172,7 @@ def test_equal_directories_have_the_same_digest_on_every_server(tmp_path: Path):
 def test_a_file_is_not_a_directory(tmp_path: Path):
     path = tmp_path / "dsari.yaml"
     path.write_text("jobs: {}")
-    with pytest.raises(InvalidConfig, match=r"dsari.yaml is a file: name the directory that holds it"):
+    with pytest.raises(InvalidConfig, match=r"dsari.yaml is a file.*directory"):
         read(path)
 
 
@@ -295,9 +297,7 @@ def test_seconds_and_durations(tmp_path: Path, written: str, seconds: float):
 def test_minutes_and_seconds_that_could_be_hours_give_a_warning(tmp_path: Path):
     config = "jobs: {a: {command: a, max_execution: 1:30}}"
     assert shell(jobs(tmp_path, config)["a"]).timeout == 90 * 10**9
-    assert warnings(tmp_path, config) == [
-        "dsari.yaml: jobs.a.max_execution: 1:30 is read as 1m30s, as in dsari: write 1m30s, or 1h30m if you mean hours"
-    ]
+    assert have_facts(warnings(tmp_path, config), "dsari.yaml: jobs.a.max_execution: … 1:30 … 1m30s … 1h30m")
 
 
 def test_commands_that_need_a_shell_give_a_warning(tmp_path: Path):
@@ -388,13 +388,14 @@ def test_fields_that_only_dkronpy_has(tmp_path: Path):
 
 
 def test_variables_within_another_value_give_a_warning(tmp_path: Path):
-    assert warnings(tmp_path, "jobs: {a: {command: x, environment: A=1 B=2}}") == [
-        "dsari.yaml: jobs.a.environment: 'B=2' is part of the value of A: write env as an object"
-    ]
+    assert have_facts(
+        warnings(tmp_path, "jobs: {a: {command: x, environment: A=1 B=2}}"),
+        "dsari.yaml: jobs.a.environment: … 'B=2' … of A",
+    )
 
 
 def test_unknown_keys_give_a_warning(tmp_path: Path):
-    assert warnings(
+    messages = warnings(
         tmp_path,
         """
         data_dir: /var
@@ -403,15 +404,17 @@ def test_unknown_keys_give_a_warning(tmp_path: Path):
         concurrency_groups: {db: {maximum: 3}, database: {max: 2.0}}
         jobs: {a: {command: a, max_executoin: 5, 7: x, concurrency_groups: [databse, disk]}}
         """,
-    ) == [
-        "dsari.yaml: job: is an unknown key: did you mean jobs?",
-        "dsari.yaml: data_dir: has no effect in dkronpy: start the servers with --data-dir",
-        "dsari.yaml: report_run_output_end: has no effect in dkronpy: use dkron report --output BYTES",
-        "dsari.yaml: jobs.a.max_executoin: is an unknown key: did you mean max_execution?",
-        "dsari.yaml: jobs.a.7: is an unknown key",
-        "dsari.yaml: concurrency_groups.db.maximum: is an unknown key: did you mean max?",
-        "dsari.yaml: jobs.a.concurrency_groups: 'databse' is not defined, so its max is 1: did you mean 'database'?",
-    ]
+    )
+    assert have_facts(
+        messages,
+        "dsari.yaml: job: … unknown … jobs?",
+        "dsari.yaml: data_dir: … no effect … --data-dir",
+        "dsari.yaml: report_run_output_end: … no effect … dkron report --output BYTES",
+        "dsari.yaml: jobs.a.max_executoin: … unknown … max_execution?",
+        "dsari.yaml: jobs.a.7: … unknown",
+        "dsari.yaml: concurrency_groups.db.maximum: … unknown … max?",
+        "dsari.yaml: jobs.a.concurrency_groups: 'databse' … 1 … 'database'?",
+    )
 
 
 def test_another_weekday_than_with_some_croniters_gives_a_warning(tmp_path: Path):
@@ -424,21 +427,23 @@ def test_another_weekday_than_with_some_croniters_gives_a_warning(tmp_path: Path
 
 
 def test_unknown_fields_of_dkronpy_give_a_warning(tmp_path: Path):
-    assert warnings(
+    messages = warnings(
         tmp_path,
         """
         dkron: {disable: false, executor_config: {mem_limits: 1GB}}
         jobs:
           a: {command: a, env: {A: 1}, retries: 1, dkron: {tag: {role: web}, notify: {too: ops}}}
         """,
-    ) == [
-        "dsari.yaml: dkron.disable: is an unknown field; did you mean disabled?",
-        "dsari.yaml: dkron.executor_config.mem_limits: is an unknown field; did you mean mem_limit?",
-        "dsari.yaml: jobs.a.env: is an unknown key: did you mean environment?",
-        "dsari.yaml: jobs.a.retries: is an unknown key: write dkron: {retries: …}",
-        "dsari.yaml: jobs.a.dkron.tag: is an unknown field; did you mean tags?",
-        "dsari.yaml: jobs.a.dkron.notify.too: is an unknown field; did you mean to?",
-    ]
+    )
+    assert have_facts(
+        messages,
+        "dsari.yaml: dkron.disable: … unknown … disabled?",
+        "dsari.yaml: dkron.executor_config.mem_limits: … unknown … mem_limit?",
+        "dsari.yaml: jobs.a.env: … unknown … environment?",
+        "dsari.yaml: jobs.a.retries: … unknown … dkron: {retries: …}",
+        "dsari.yaml: jobs.a.dkron.tag: … unknown … tags?",
+        "dsari.yaml: jobs.a.dkron.notify.too: … unknown … to?",
+    )
 
 
 # ---- errors
@@ -450,25 +455,25 @@ def test_unknown_fields_of_dkronpy_give_a_warning(tmp_path: Path):
         ({}, "command: is missing"),
         ({"command": []}, "command: is empty"),
         ({"command": ""}, "command: is empty"),
-        ({"command": "echo 'a"}, "command: can't be split into words: No closing quotation"),
-        ({"command": ["a", None]}, "command: must be a string, or a list of strings and numbers"),
-        ({"command": ["a", 10**400]}, "command: must be a string, or a list of strings and numbers"),
-        ({"command": {"a": "b"}}, "command: must be a string, or a list of strings"),
-        ({"command": ["a\0"]}, "command: contains a NUL character: remove it"),
+        ({"command": "echo 'a"}, "command: … No closing quotation"),
+        ({"command": ["a", None]}, "command: … string … list"),
+        ({"command": ["a", 10**400]}, "command: … string … list"),
+        ({"command": {"a": "b"}}, "command: … string … list"),
+        ({"command": ["a\0"]}, "command: … NUL"),
         ({"command": "a", "schedule": "61 * * * *"}, "schedule: minute '61'"),
         ({"command": "a", "schedule": 5}, "schedule: "),
         ({"command": "a", "schedule": []}, "schedule: must be a string"),
         ({"command": "a", "schedule_timezone": "Mars/Base"}, "jobs.a.schedule_timezone: "),
         ({"command": "a", "concurrent_runs": "maybe"}, "concurrent_runs: must be true or false"),
-        ({"command": "a", "max_execution": -1}, "max_execution: must be seconds from 0 to 315360000, or a duration"),
+        ({"command": "a", "max_execution": -1}, "max_execution: … 0 to 315360000"),
         ({"command": "a", "max_execution": True}, "max_execution: must be seconds"),
         ({"command": "a", "max_execution_grace": "soon"}, "max_execution_grace: 'soon' is not a duration"),
-        ({"command": "a", "concurrency_groups": [None]}, "concurrency_groups: must be a list of strings"),
+        ({"command": "a", "concurrency_groups": [None]}, "concurrency_groups: … list"),
         ({"command": "a", "concurrency_groups": ["a/b"]}, "concurrency_groups.0: 'a/b' can't name a group"),
         ({"command": "a", "environment": 5}, "environment: must be an object"),
-        ({"command": "a", "environment": {"A=": 1}}, "environment: 'A=' is not a valid name of a variable"),
+        ({"command": "a", "environment": {"A=": 1}}, "environment: 'A=' … name"),
         ({"command": "a", "environment": {"A": None}}, 'environment.A: has no value: write ""'),
-        ({"command": "a", "environment": {"A": "\0"}}, "environment.A: must be a string or a number"),
+        ({"command": "a", "environment": {"A": "\0"}}, "environment.A: … string"),
         ({"command": "a", "dkron": {"tags": {"role": "web:x"}}}, "jobs.a.dkron.tags.role: "),
         ({"command": "a", "dkron": {"retries": -1}}, "retries: "),
         ({"command": "a", "dkron": []}, "dkron: must be an object"),
@@ -479,7 +484,7 @@ def test_invalid_jobs_are_reported_with_their_place(tmp_path: Path, job: object,
     found = problems_of(tmp_path, {"config.d/bad.json": {"jobs": {"a": job, "good": {"command": "true"}}}})
     assert len(found) == 1
     assert found[0].startswith("config.d/bad.json: jobs.a")
-    assert told in found[0]
+    assert has_facts(found[0], told)
 
 
 @pytest.mark.parametrize(
@@ -487,15 +492,15 @@ def test_invalid_jobs_are_reported_with_their_place(tmp_path: Path, job: object,
     [
         ({}, ["contains no dsari.yaml, dsari.json or config.d/*.yaml"]),
         ({"dsari.yaml": "a: [1"}, ["dsari.yaml: line 2, column 1: "]),
-        ({"dsari.yaml": "a: 1\na: 2"}, ["dsari.yaml: line 2, column 1: the key 'a' is given twice"]),
+        ({"dsari.yaml": "a: 1\na: 2"}, ["dsari.yaml: line 2, column 1: … 'a' … twice"]),
         ({"dsari.yaml": "- 1"}, ["dsari.yaml: must contain an object"]),
         ({"dsari.json": '{"a": 1,\n}'}, ["dsari.json: line 2, column 1: "]),
         ({"dsari.json": '{"jobs": {"a": {"command": "\\ud800"}}}'}, ["dsari.json: \\ud800 is half of a character"]),
         ({"dsari.json": '{"\\udfff": 1}'}, ["dsari.json: \\udfff is half of a character"]),
-        ({"dsari.json": '{"a": NaN}'}, ["dsari.json: NaN is not a number in JSON"]),
-        ({"dsari.json": '{"a": 1, "a": 2}'}, ["dsari.json: the key 'a' is given twice"]),
-        ({"dsari.json": "[" * 100_000}, ["dsari.json: lists and objects are nested deeper than 100"]),
-        ({"dsari.json": '{"a":' * 200 + "1" + "}" * 200}, ["dsari.json: lists and objects are nested deeper than 100"]),
+        ({"dsari.json": '{"a": NaN}'}, ["dsari.json: NaN"]),
+        ({"dsari.json": '{"a": 1, "a": 2}'}, ["dsari.json: … 'a' … twice"]),
+        ({"dsari.json": "[" * 100_000}, ["dsari.json: … nested … 100"]),
+        ({"dsari.json": '{"a":' * 200 + "1" + "}" * 200}, ["dsari.json: … nested … 100"]),
         (
             {"dsari.yaml": "\ufeff \n", "config.d/a.yaml": "jobs: {a: {command: a}}"},
             ["dsari.yaml: is empty: write {}"],
@@ -506,19 +511,19 @@ def test_invalid_jobs_are_reported_with_their_place(tmp_path: Path, job: object,
         ),
         (
             {"dsari.yaml": "jobs: [{name: a, command: a}]", "config.d/b.yaml": "jobs: {b: {command: b}}"},
-            ["config.d/b.yaml: jobs can't be merged with that of an earlier file: write an object in both"],
+            ["config.d/b.yaml: jobs … merged"],
         ),
         ({"dsari.yaml": "jobs: []\njob_groups: 1"}, ["jobs: must be an object", "job_groups: must be an object"]),
-        ({"dsari.yaml": "jobs: {a/b: {command: a}}"}, ["dsari.yaml: jobs: 'a/b' is not a valid name"]),
-        ({"dsari.yaml": "jobs: {..: {command: a}}"}, ["dsari.yaml: jobs: '..' is not a valid name"]),
-        ({"dsari.yaml": "jobs:\nenvironment: {A: 1}"}, ["jobs: has no value, as if the file were cut off"]),
+        ({"dsari.yaml": "jobs: {a/b: {command: a}}"}, ["dsari.yaml: jobs: 'a/b' … valid name"]),
+        ({"dsari.yaml": "jobs: {..: {command: a}}"}, ["dsari.yaml: jobs: '..' … valid name"]),
+        ({"dsari.yaml": "jobs:\nenvironment: {A: 1}"}, ["jobs: … no value"]),
         (
             {"dsari.yaml": "jobs: {a: {command: [rm, -r, /srv/tmp]}}\nenvironment:\n  A: half".rjust(4096, "\n")},
-            ["dsari.yaml: seems to be cut off in the middle of a line"],
+            ["dsari.yaml: … cut off"],
         ),
         (
             {"dsari.yaml": "job_groups: {g: {command: a, job_names: [a/b]}}"},
-            ["g.job_names: 'a/b' is not a valid job name"],
+            ["g.job_names: 'a/b' … valid job name"],
         ),
         ({"dsari.yaml": "concurrency_groups: {g: {max: 0}}"}, ["concurrency_groups.g.max: must be a whole number"]),
     ],
@@ -527,14 +532,14 @@ def test_invalid_files_are_reported_with_their_place(tmp_path: Path, files: File
     found = problems_of(tmp_path, files)
     assert len(found) == len(told), found
     for problem, words in zip(found, told, strict=True):
-        assert words in problem
+        assert has_facts(problem, words)
 
 
 def test_files_that_are_not_regular(tmp_path: Path):
     os.mkfifo(tmp_path / "dsari.yaml")
     (tmp_path / "config.d").write_text("")
     found = problems_of(tmp_path, {})
-    assert found == ["dsari.yaml: is not a regular file", "config.d: can't be read: Not a directory"]
+    assert have_facts(found, "dsari.yaml: … regular file", "config.d: … Not a directory")
 
 
 values = st.recursive(

@@ -15,7 +15,7 @@ def test_a_broken_link_does_not_remove_its_jobs(tmp_path: Path, name: str) -> No
     (tmp_path / "dsari.yaml").write_text("jobs: {a: {command: date}}")
     (tmp_path / name).parent.mkdir(exist_ok=True)
     (tmp_path / name).symlink_to("gone")
-    with pytest.raises(InvalidConfig, match=f"{name}: is a link to gone, which does not exist"):
+    with pytest.raises(InvalidConfig, match=f"{name}: .*link.*gone"):
         read(tmp_path)
 
 

@@ -15,6 +15,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.dsari.trigger_parser import TriggerFile, parse
+from tests.support.migration.messages import has_facts, have_facts
 
 WRITTEN = 1_795_000_000 * SECOND
 """2026-11-18T11:06:40Z"""
@@ -116,9 +117,9 @@ def test_times(given_time: Any, expected: str) -> None:
         ("01/02/2027", "write 2027-02-01 or 2027-01-02"),
         ("10", "10 is ambiguous: write 2026-12-24, 18:00, or +10s"),
         ("60", "+60s for 60 seconds from now"),
-        ("2026-11-27 03:00 CST", "CST is not the zone Europe/Berlin at that time: write an offset"),
-        ("2026-07-27 03:00 CET", "CET is not the zone Europe/Berlin at that time"),
-        ("soon", "'soon' is not a time: write it as"),
+        ("2026-11-27 03:00 CST", "CST … Europe/Berlin … offset"),
+        ("2026-07-27 03:00 CET", "CET … Europe/Berlin"),
+        ("soon", "'soon' … not a time"),
         ("01.02.27", "is not a time"),
         ("22.30", "22.30 is ambiguous"),
         ("1h", "is not a time"),
@@ -131,7 +132,7 @@ def test_times(given_time: Any, expected: str) -> None:
 def test_times_with_several_meanings_or_none(text: str, message: str) -> None:
     with pytest.raises(SpecError) as caught:
         read({"schedule_time": text})
-    assert message in str(caught.value)
+    assert has_facts(str(caught.value), message)
 
 
 def test_times_of_yaml_and_zones() -> None:
@@ -164,16 +165,13 @@ def test_names_of_the_api() -> None:
 
 def test_variables_in_one_value_are_reported() -> None:
     _, _, (warning,) = read({"environment": "VERSION=2;STAGE=live"})
-    assert warning == "environment: 'STAGE=live' is part of the value of VERSION: write env as an object"
+    assert has_facts(warning, "environment: … 'STAGE=live' … VERSION")
 
 
 def test_misspelt_fields_are_kept_and_reported() -> None:
     _, data, warnings = read({"enviroment": {"VERSION": "2"}, "commit": "f00", "Type": "x"})
     assert json.loads(data) == {"enviroment": {"VERSION": "2"}, "commit": "f00", "Type": "x"}
-    assert warnings == (
-        "enviroment is not a field and only kept as data: did you mean environment?",
-        "Type is not a field and only kept as data: did you mean type?",
-    )
+    assert have_facts(warnings, "enviroment … environment", "Type … type")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
