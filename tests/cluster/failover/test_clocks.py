@@ -13,6 +13,7 @@ from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault
 from tests.conftest import sample
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
+from tests.support.mentions import Mentions
 from tests.support.processes import SECOND
 from tests.support.waiting import until
 
@@ -89,7 +90,7 @@ def test_a_wrong_agent_clock_is_reported_and_its_run_times_are_corrected(clocked
     started = parse_rfc3339(until(ran, 60, f"a run on {agent.name}")[0]["started_at"])
     assert abs(started / SECOND - time.time()) < 120
     logs = [(server.folder / "log").read_text() for server in clocked.servers]
-    assert any("a node's clock is 300 s ahead of this server's" in log for log in logs)
+    assert any(Mentions("node's clock … is 300 s ahead") in log.splitlines() for log in logs)
 
     def warned() -> bool:
         return any(f"The clock of the node {agent.name}" in server.problems() for server in clocked.servers)

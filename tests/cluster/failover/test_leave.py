@@ -7,6 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.agents.cluster import Cluster
+from tests.support.mentions import Mentions
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -21,4 +22,4 @@ def test_an_agent_leaves_by_its_rpc_address(make_cluster: Callable[..., Cluster]
     assert "a1 is leaving" in server.dkron("leave", f"--rpc-addr={agent.host}:{agent.rpc_port}")
     assert agent.wait(60) == 0
     until(lambda: server.call("GET", "/v1/nodes/a1")["status"] == "left", 60, "the server knows that it has left")
-    assert "a1 is not a running node" in server.dkron("leave", "--node=a1", code=1)
+    assert server.dkron("leave", "--node=a1", code=1) == Mentions("a1 … not a running … dkron cluster remove")

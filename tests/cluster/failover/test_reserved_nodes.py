@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.support.agents.cluster import Cluster, ClusterNode
+from tests.support.mentions import Mentions
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -62,10 +63,10 @@ def test_each_team_gets_its_own_node(make_cluster: Callable[..., Cluster]) -> No
     until(lambda: (shown(follower, "executors"), shown(follower, "users")) == (executors, users), 60, "all are shown")
     assert "allow-su: team-b" in follower.dkron("node", "list", "--format=pretty")
 
-    why = f"no live node with its tags can run it: on a2, allow-su does not let jobs run as {OWN}"
+    why = Mentions(f"no live node … tags … on a2 … allow-su … as {OWN}")
     stray = {"name": "stray", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
     (warning,) = follower.call("POST", "/v1/jobs", stray | {"tags": {"node": "a2"}})["warnings"]
-    assert why in warning["message"]
+    assert warning["message"] == why
     assert ran(follower, "stray") == [("", "skipped", why)]
 
     settings["a2"].write_text("")

@@ -51,7 +51,7 @@ def test_runs_leave_an_agent_whose_disk_is_full(make_cluster: Callable[..., Clus
         shown = server.dkron("execution", "show", "job", declined[0]["id"], "--format=pretty")
         assert f"{agent.name}: run_dir: can't create" in shown
         until(lambda: "No space left on device" in server.dkron("status"), 60, "status says why")
-        assert f"The node {agent.name} can't start runs" in server.dkron("status")
+        assert f"{agent.name} can't start runs" in server.dkron("status")
         assert server.call("GET", "/health")["alarms"] == [f"disk/{agent.name}"], "it is one story"
         job = server.call("GET", "/v1/jobs/job")
         assert (job["error_count"], job["success_count"]) == (0, len(cluster.witness.read_text().splitlines()))

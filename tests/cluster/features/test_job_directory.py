@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.mentions import Mentions
 from tests.support.processes import Agent
 from tests.support.waiting import until
 
@@ -84,7 +85,7 @@ def test_a_server_runs_the_jobs_of_its_directory(
     config.write_text(CONFIG + "jobs: again\n")
     os.kill(agent.process.pid, signal.SIGHUP)
     until(lambda: source(agent)["state"] == "refused", 60, "the broken file is reported")
-    assert "the key 'jobs' is given twice" in source(agent)["problems"][0]
+    assert source(agent)["problems"][0] == Mentions("'jobs' … twice")
     metrics = agent.call("GET", "/metrics").body.decode()
     assert 'dkron_source_state{state="refused"} 1.0' in metrics
     assert "dkron_source_problems 1.0" in metrics
@@ -112,7 +113,7 @@ def test_missing_files_lose_no_runs(make_agent: Callable[..., Agent], directory:
 
     config.write_text("")
     until(lambda: source(agent)["state"] == "refused", 60, "the empty file is reported")
-    assert source(agent)["problems"] == ["dsari.yaml: is empty: write {} or delete it"]
+    assert source(agent)["problems"] == [Mentions("dsari.yaml … empty … {}")]
     config.rename(aside)
     os.kill(agent.process.pid, signal.SIGHUP)
     until(lambda: "contains no dsari.yaml" in source(agent)["problems"][0], 60, "the missing file is reported")

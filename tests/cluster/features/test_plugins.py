@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.support.mentions import Mentions
 from tests.support.packages import install
 from tests.support.processes import Agent
 from tests.support.waiting import until
@@ -47,15 +48,15 @@ def test_a_server_that_lacks_a_package_loses_nothing(make_agent: Callable[..., A
 
     agent = make_agent("without", data=agent.data, options=having["options"]).start()
     assert agent.call("GET", "/health").json["warnings"] == [
-        "channel board can't send: 'board' is unknown on this server: install its package on every server",
-        "jobs have the processor archive, which this server lacks: install its package on every server",
+        Mentions("channel board … 'board' … unknown … install"),
+        Mentions("jobs … processor archive … install"),
     ]
     run = agent.run("works")
     assert output_of(run) == b"fine\n"
     agent.ended("fails", agent.run("fails"))
     waiting = until(lambda: [n for n in agent.call("GET", "/v1/notifications").json if n["error"]], 60, "it was tried")
     assert waiting[0]["state"] == "waiting"
-    assert waiting[0]["error"].startswith("notifier 'board' is unknown on this server")
+    assert waiting[0]["error"] == Mentions("notifier 'board' … unknown")
     agent.terminate()
 
     agent = make_agent("again", data=agent.data, **having).start()

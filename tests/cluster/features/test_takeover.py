@@ -11,6 +11,7 @@ import pytest
 
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
 from tests.support.agents.serf import serf_agent
+from tests.support.mentions import Mentions
 from tests.support.migration import dkron_directory as dkron
 from tests.support.processes import HOST, SECOND, Agent, Witness
 from tests.support.waiting import assert_soon, until
@@ -83,11 +84,11 @@ def test_a_job_that_cannot_come_over_stays_a_warning(server: Agent) -> None:
     ]
     dkron.write_data_dir(server.data, jobs)
     assert names(server.start()) == ["good"]
-    assert "Dkron's job odd was not taken over, and does not run: executor" in server.logged()
+    assert Mentions("job odd … not taken over … executor") in server.logged().splitlines()
     assert server.terminate() == 0
-    assert "Dkron's jobs odd, after-odd were not taken over" in warnings(server.start())
+    assert "jobs odd, after-odd were not" in warnings(server.start())
     server.job("odd", "true")
-    assert "Dkron's jobs after-odd were not taken over" in warnings(server)
+    assert "jobs after-odd were not" in warnings(server)
     shutil.rmtree(server.data / "raft")
     assert "Dkron" not in warnings(server)
 
@@ -145,7 +146,7 @@ def test_warns_if_dkron_has_run_since(server: Agent, since: bool) -> None:
         server.data, [dkron.entry(1001, dkron.set_job(job("b")), written=time.time_ns() if since else dkron.WRITTEN)]
     )
     assert names(server.start()) == ["a"]
-    assert ("has changes that were not taken over" in warnings(server)) == since
+    assert (f"{server.data}/raft --replace" in warnings(server)) == since
 
 
 def test_a_server_without_jobs_points_to_the_file_of_dkron_1(server: Agent) -> None:

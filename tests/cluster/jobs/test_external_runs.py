@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
+from tests.support.mentions import Mentions
 from tests.support.processes import SECOND, Agent
 from tests.support.waiting import until
 
@@ -33,4 +34,4 @@ def test_a_late_report_replaces_the_missed_fire(agent: Agent) -> None:
     assert (run["node_name"], run["trigger"], len(run["replaced"])) == ("db1", "schedule", 1)
     verdict = agent.get(f"/v1/jobs/job/explain?at={missed['fire_time']}")
     assert verdict["verdict"] == "ran"
-    assert verdict["explanation"].endswith(": its host reported that it succeeded on db1.")
+    assert verdict["explanation"] == Mentions("host reported … succeeded on db1")

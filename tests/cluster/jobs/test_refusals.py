@@ -6,6 +6,7 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.support.mentions import Mentions
 from tests.support.processes import Agent
 from tests.support.waiting import until
 
@@ -28,13 +29,12 @@ def test_a_node_refuses_what_its_settings_forbid(make_agent: Callable[..., Agent
     asks = {"name": "asks", "schedule": "@manually", "executor": "http", "executor_config": request}
     agent.post("/v1/jobs", asks, status=201)
 
-    refused = "node node1 refuses this run: its allow-commands does not let this command have LD_PRELOAD"
     assert result("allowed") == ("success", "", 1)
-    nowhere = "no live node can run it: on node1,"
-    assert result("forbidden") == ("skipped", f"{nowhere} allow-commands does not have this command", 0)
-    assert result("asks") == ("skipped", f"{nowhere} allow-executors does not have http", 0)
-    assert result("preloaded") == ("failed", refused, 1)
-    assert agent.output(agent.executions("preloaded")[0]) == f"dkron: {refused}\n".encode()
+    assert result("forbidden") == ("skipped", Mentions("no live node … node1 … allow-commands"), 0)
+    assert result("asks") == ("skipped", Mentions("no live node … node1 … allow-executors … http"), 0)
+    assert result("preloaded") == ("failed", Mentions("node1 refuses this run … allow-commands … LD_PRELOAD"), 1)
+    refused = agent.executions("preloaded")[0]
+    assert agent.output(refused) == f"dkron: {refused['error']}\n".encode()
 
     settings.write_text("")
     agent.signal(signal.SIGHUP)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from tests.support.mentions import Mentions
 from tests.support.processes import Agent
 
 
@@ -27,7 +28,7 @@ def test_a_deleted_working_directory(make_agent: Callable[..., Agent]) -> None:
     agent.options = ["--data-dir=data"]
     agent.launch()
     assert agent.wait(60) == 1
-    assert "data-dir is relative, but the working directory is deleted" in agent.log.read_text().splitlines()[-1]
+    assert agent.log.read_text().splitlines()[-1] == Mentions("data-dir … relative … deleted")
 
 
 def test_a_damaged_epoch_is_named(make_agent: Callable[..., Agent]) -> None:

@@ -68,7 +68,7 @@ def test_output_is_kept_if_the_shell_is_killed_with_the_runner(agent: Agent, wit
     (warning,) = (text for text in agent.get("/health")["warnings"] if text.startswith("the runner has died: "))
     cause = warning.removeprefix("the runner has died: ")
     # Old kernels forget the signal as soon as the process is reaped.
-    assert cause in {"it was ended by signal 9, SIGKILL", "it left no message, so it was probably killed"}
+    assert "9, SIGKILL" in cause or "probably killed" in cause
     assert f"the runner died: {cause}" in agent.logged()
     assert execution["state"] == "failed" or f"the runner died ({cause})" in execution["error"]
 

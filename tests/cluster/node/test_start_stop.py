@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.mentions import Mentions
 from tests.support.processes import HOST, Agent, Witness, free_port
 from tests.support.waiting import until
 
@@ -30,7 +31,7 @@ def test_a_second_agent_cannot_use_the_same_data(agent: Agent, make_agent: Calla
     second = make_agent("second", data=agent.data)
     second.launch()
     message = failed_start(second)
-    assert f"{agent.data} is in use by process {agent.process.pid}" in message
+    assert message == Mentions(f"{agent.data} … in use … process {agent.process.pid}")
     assert "--data-dir" in message
     agent.job("still", "true")
     assert agent.ended("still", agent.run("still"))["state"] == "success"

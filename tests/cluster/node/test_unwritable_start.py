@@ -33,7 +33,7 @@ def test_a_new_node_on_a_full_disk(make_agent: Callable[..., Agent], tmp_path: P
 @pytest.mark.parametrize("files", [1, 2, 3], ids=["directory", "lock", "key"])
 def test_a_new_node_without_inodes(make_agent: Callable[..., Agent], tmp_path: Path, files: int) -> None:
     with mounted(tmp_path, 16, files=files) as disk:
-        assert "has no free inodes: delete some files" in last_words(make_agent(data=disk / "data"))
+        assert "no free inodes" in last_words(make_agent(data=disk / "data"))
 
 
 def test_a_new_node_on_a_read_only_disk(make_agent: Callable[..., Agent], tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from dkronpy.runner.directories import KEPT
+from tests.support.mentions import Mentions
 from tests.support.migration.systemd import Systemd, needs_systemd
 from tests.support.programs import SYSTEM
 from tests.support.waiting import until
@@ -137,7 +138,7 @@ def test_a_job_runs_as_its_user_and_the_agent_does_not(machine: Machine) -> None
     assert machine.sh("ps -o user= $(systemctl show --value -p MainPID dkron-server)") == "dkron"
     machine.start("refused", "true", su="outsider")
     (run,) = until(lambda: machine.call("GET", "/v1/executions?job=refused"), 60, "it is skipped")
-    assert "allow-su does not let jobs run as outsider" in run["error"]
+    assert run["error"] == Mentions("allow-su … outsider")
 
 
 def test_no_job_has_a_capability(machine: Machine) -> None:

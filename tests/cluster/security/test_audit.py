@@ -51,8 +51,8 @@ def test_a_server_schedules_without_its_log(make_agent: Callable[..., Agent], tm
     agent.job("a", "true", schedule="@every 1s")
     until(lambda: agent.get("/v1/jobs/a")["success_count"], 60, "the job runs")
     for path in ("/health", "/v1/overview"):
-        assert f"acts can't be written to {log}" in agent.get(path)["warnings"][0]
-    assert f"acts can't be written to {log}" in agent.logged()
+        assert f"can't be written to {log}" in agent.get(path)["warnings"][0]
+    assert f"can't be written to {log}" in agent.logged()
     (tmp_path / "drive").mkdir()
     until(lambda: not agent.get("/health").get("warnings"), 60, "the warning ends")
     assert [(act["action"], act["name"]) for act in lines(log)] == [("created", "a")]

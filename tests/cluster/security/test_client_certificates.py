@@ -34,7 +34,7 @@ def test_all_commands_work_with_client_certificates(make_agent: Callable[..., Ag
 
     dkron = partial(forked.dkron, env=known)
     assert "healthy" in dkron("status", "--wait")
-    assert "only answers callers with a certificate" in dkron("status", env=anybody, code=1)
+    assert "http-client-ca-file" in dkron("status", env=anybody, code=1)
     options = [f"--cert-file={tmp_path}/client.pem", f"--key-file={tmp_path}/client.key"]
     assert "node1" in dkron("members", *options, env=anybody)
     assert "node1 leads" in dkron("check")

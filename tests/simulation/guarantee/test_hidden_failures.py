@@ -15,6 +15,7 @@ from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import Receives
 from dkronpy.features.alerts.state.outbox import MAX_SUBJECTS, Delivery
 from tests.simulation.features.test_on_call import URGENT, OnCall, hourly, play
+from tests.support.mentions import Mentions
 
 
 def quiet(world):
@@ -64,7 +65,7 @@ def test_an_urgent_job_that_is_blocked_pages_and_makes_the_broken_one_urgent():
     world = chain(replace(URGENT, to=("other",)))
     quiet(world)
     play(world, "sync", "xx")
-    assert world.store.states["publish"].outage.detail == "it waits for sync, which has failed"
+    assert world.store.states["publish"].outage.detail == Mentions("waits for sync … failed")
     play(world, "sync", ".")
     assert (world.news(), world.news("other")) == (["sync fails", "sync works"], ["publish fails", "publish works"])
 

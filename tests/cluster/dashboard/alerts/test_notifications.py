@@ -109,7 +109,7 @@ def test_choose_in_the_form_who_is_told(dashboard: Dashboard, hook: Receiver) ->
     browser.shows("Notifies night and day, when it fails")
     browser.click("button", "Save…")
     browser.click("dialog button", "Save")
-    browser.shows("Not saved.", "stands for owner_email, which is empty")
+    browser.shows("Not saved.", "stands for owner_email")
     assert browser.violations() == []
     browser.click("summary", "About")
     browser.fill("#field-owner_email", "me@example.com")

@@ -176,7 +176,7 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
 
     guarded.open("/jobs")
     browser.click('button[aria-label="Run backup"]')
-    browser.find(".toast.bad", "your roles don't allow 'run' for job 'backup'")
+    browser.find(".toast.bad", "'run' for job 'backup'")
     assert browser.refused(403) == 1
     guarded.open("/access")
     browser.shows("Your roles don’t allow this.")

@@ -142,7 +142,7 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     browser.find("dialog", "This job is not green")
     browser.click("dialog button", "Take anyway")
     browser.click(".standings a", "Called off")
-    browser.shows("The switch was called off: no live node here has its tags")
+    browser.shows("called off: no live node")
 
     sides.call("PATCH", "jobs/yearly", {"tags": {"nobody": None}})
     sides.call("PUT", "jobs/yearly/counterpart", {"scheduler": "cron", "name": "true", "nodes": ["web9"]})

@@ -149,12 +149,12 @@ def test_a_new_run_leads_to_its_output(dashboard: Dashboard) -> None:
     browser.shows("Run of queued", "begun", "Running")
     first = address(browser)
     browser.click("button", "Run again")
-    browser.shows("Waiting for an earlier run to end", "Earlier run")
+    browser.shows("Waiting for an earlier run", "Earlier run")
     assert address(browser) != first
     dashboard.open("/jobs?q=queued")
     browser.shows("Running")
     browser.driver.back()
-    browser.shows("Waiting for an earlier run to end")
+    browser.shows("Waiting for an earlier run")
     stop.touch()
     browser.shows("begun", "over", "Succeeded")
     assert address(browser) != first

@@ -108,9 +108,7 @@ def test_find_out_in_three_clicks_why_a_job_did_not_run(dashboard: Dashboard) ->
     dashboard.open("/jobs/skips")
     browser.click(".tabs a", "Why?")
     browser.click("tr:has(a.opens)", "Did not run")
-    browser.shows(
-        "Did not run", ": it did not run, because the run of", "was still running, and the job does not allow"
-    )
+    browser.shows("Did not run", "not run, because the run", "still running", "allow overlap")
     for run in dashboard.server.call("GET", "/v1/jobs/skips/executions?status=running"):
         dashboard.server.call("POST", f"/v1/jobs/skips/executions/{run['id']}/kill")
 

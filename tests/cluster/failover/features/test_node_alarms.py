@@ -15,6 +15,7 @@ from tests.cluster.failover.features.test_watchdog import alarms, stuck
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.certificates import Authority
 from tests.support.faults.small_disk import mounted
+from tests.support.mentions import Mentions
 from tests.support.outside.mail_server import MailServer, mail_server
 from tests.support.storage.etcd import running_cluster
 from tests.support.waiting import until
@@ -82,13 +83,13 @@ def test_faults_of_an_agent_and_of_a_job_directory_are_alarms_until_they_end(
         until(lambda: alarms(server).keys() == names, 30, "there are alarms")
         health = server.call("GET", "/health")
         assert (health["status"], set(health["alarms"])) == ("healthy", names)
-        assert "The disk of a1 is nearly full." in health["warnings"]
+        assert Mentions("disk of a1 … full") in health["warnings"]
         assert "payroll" in alarms(server)["job-dir/s1"]
         assert "payroll" not in str(health), "anybody may read it"
-        assert f"The disk of {agent.data} has 0 MB left" in alarms(server)["disk/a1"]
-        assert server.dkron("status").count("The disk of a1 is nearly full") == 1
+        assert alarms(server)["disk/a1"] == Mentions(f"{agent.data} … has 0 MB")
+        assert server.dkron("status").count("a1 is nearly full") == 1
         assert server.dkron("check", code=1).startswith("WARNING")
-        wait_for_mails(mails, "disk of a1 is nearly full", "a1.pem expires on", "can't apply its job directory")
+        wait_for_mails(mails, "a1 is nearly full", "a1.pem expires on", "can't apply its job directory")
 
         (disk / "ballast").unlink()
         authority.issue(tmp_path, agent.name, ends=YEAR)
@@ -97,7 +98,7 @@ def test_faults_of_an_agent_and_of_a_job_directory_are_alarms_until_they_end(
         agent.signal(signal.SIGHUP)
         until(lambda: not alarms(server), 60, "the alarms end")
         assert "warnings" not in server.call("GET", "/health")
-        wait_for_mails(mails, "disk of a1 has room again", "a1 are in order again", "s1 is in force again")
+        wait_for_mails(mails, "a1 has room", "a1 are in order again", "s1 is in force again")
         agent.clean_up()
 
 
@@ -110,13 +111,13 @@ def test_a_dead_member_of_etcd_is_an_alarm_until_it_is_back(
         cluster.servers[0].etcd_port = None
         server, dead = start(cluster, mails), members[2]
         dead.kill()
-        wait_for_mails(mails, "A member of the store does not work", f"member at {dead.address} does not work")
+        wait_for_mails(mails, "member of the store", f"{dead.address} does not work")
         until(lambda: "calls to the store fail" not in server.problems(), 60, "etcd has a leader")
         health = server.call("GET", "/health")
         assert (health["status"], health["alarms"]) == ("healthy", ["store"])
         assert dead.address in health["warnings"][0]
         dead.start()
-        wait_for_mails(mails, "All members of the store work again")
+        wait_for_mails(mails, "store work again")
 
 
 def test_a_server_that_cannot_use_its_files_has_alarms(

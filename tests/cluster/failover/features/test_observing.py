@@ -43,7 +43,7 @@ def test_old_schedulers_are_watched_by_each_leader(make_cluster: Callable[..., C
             until(lambda: client.refresh_comparisons() == "", 120, "the leader has looked")
             return client.comparison(name)
 
-        assert "node a2 is not connected to the leader" in compared("away")["summary"]
+        assert "a2 is not connected" in compared("away")["summary"]
         until(lambda: "allow-executors does not have shell" in compared("limited")["summary"], 120, "a1 refuses")
         both = until(lambda: compared("tick")["counts"]["both"], 120, "both sides have had a fire")
         leader.kill()

@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.faults.impatient import LASTING
+from tests.support.mentions import Mentions
 from tests.support.outside.mail_server import MailServer, mail_server
 from tests.support.outside.receiver import Receiver, receiver
 from tests.support.waiting import until
@@ -94,7 +95,7 @@ def test_followers_notice_a_leader_that_decides_nothing(watched: Cluster, mails:
     stuck(leader).touch()
     until(lambda: mails.mails, LASTING + 60, "a follower tells people")
     text = mails.mails[0].part()
-    assert subjects(mails) == [f"{leader.name} leads, but does not start all jobs"]
+    assert subjects(mails) == [Mentions(f"{leader.name} leads … not start")]
     assert "job0 (" in text
     leader.kill()
     until(lambda: len(subjects(mails)) > 1, 90, "another leader tells people that it is over")

@@ -18,6 +18,7 @@ from dkronpy.cluster.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret
 from dkronpy.core.values.times import rfc3339
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.agents.serf import serf_agent
+from tests.support.mentions import Mentions
 from tests.support.processes import HOST, SECOND
 from tests.support.waiting import assert_soon, until
 
@@ -128,7 +129,7 @@ def test_a_server_without_the_outside_store_does_not_join(make_cluster: Callable
     try:
         second.start([first.gossip_addr])
         assert second.wait(60) == 1
-        assert "s1 is also a server, but uses another --backend" in second.logged()
+        assert Mentions("s1 is … another --backend") in second.logged().splitlines()
         until(first.leads, 60, "the first server continues")
     finally:
         second.clean_up()

@@ -15,6 +15,7 @@ import pytest
 
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.certificates import Authority, make_certificates
+from tests.support.mentions import Mentions
 from tests.support.processes import HOST
 from tests.support.waiting import assert_soon, until
 
@@ -86,8 +87,9 @@ def test_nodes_talk_over_tls(make_cluster: Callable[..., Cluster], tmp_path: Pat
     stranger = ClusterNode(tmp_path, "plain", [f"--encrypt={KEY}"], server=False)
     try:
         stranger.start([node.gossip_addr for node in cluster.nodes])
-        told, leader = "The node plain is alive, but can't be reached.", cluster.wait_for_leader()
-        until(lambda: told in leader.call("GET", "/health").get("warnings", []), 60, "the leader warns, and is healthy")
+        warning = Mentions("node plain … can't be reached")
+        leader = cluster.wait_for_leader()
+        until(lambda: warning in leader.call("GET", "/health").get("warnings", []), 60, "the healthy leader warns")
         assert not (stranger.folder / "data" / "spool" / "epoch").exists()
     finally:
         stranger.clean_up()

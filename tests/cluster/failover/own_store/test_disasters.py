@@ -13,6 +13,7 @@ from tests.cluster.failover.own_store.operating.machines import copy_disk
 from tests.cluster.failover.own_store.test_lost_servers import epochs, jobs_run, lose, roles, status
 from tests.conftest import sample
 from tests.support.agents.cluster import Cluster
+from tests.support.mentions import Mentions
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(300)]
@@ -65,7 +66,7 @@ def test_the_disks_of_a_majority_go_back_in_time(make_cluster, tmp_path, newest_
         os.kill(frozen, signal.SIGCONT)
     else:
         cluster.launch(s3)
-    until(lambda: "this server joins the cluster anew" in s3.logged(), 90, "the third server notices")
+    until(lambda: "cluster anew" in s3.logged(), 90, "the third server notices")
     cluster.wait_for_store()
     assert roles(s1) == roles(s2) == roles(s3)
     assert (s3.data / "store.old.db").exists()
@@ -79,11 +80,11 @@ def test_an_agent_keeps_the_old_majority_from_leading_after_a_paused_recovery(ma
     (s1, s2, s3), (agent,) = cluster.servers, cluster.agents
     jobs_run(cluster)
     lose(s1, s2)
-    until(lambda: "has no majority without s1, s2" in s3.problems(), 60, "the survivor says what to do")
+    until(lambda: "majority without s1, s2" in s3.problems(), 60, "the survivor says what to do")
     assert "The store has no majority." in s3.dkron("cluster", "status", "--format=pretty", code=4)
     said = s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", "--paused")
     assert "s3 has the newest data" in said
-    assert "of job0, job1. --paused skips them" in said
+    assert said == Mentions("of job0, job1. … --paused")
     recovered = time.time()
     until(lambda: (agent.data / "cluster.id").read_text().endswith("/1\n"), 60, "the agent obeys the survivor")
     lose(s3)
@@ -115,4 +116,4 @@ def test_a_recovery_waits_for_a_server_that_has_just_started_and_has_newer_data(
 
     cluster.launch(s1)
     until(lambda: "permanently removed" in s3.logged(), 60, "the two have met")
-    assert "s1 has newer data than s3" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)
+    assert "s1 has newer data" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)

@@ -14,6 +14,7 @@ from dkronpy.core.values.times import rfc3339
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
+from tests.support.mentions import Mentions
 from tests.support.outside.receiver import receiver
 from tests.support.processes import HOST, SECOND
 from tests.support.waiting import assert_soon, until
@@ -115,19 +116,19 @@ def test_servers_that_cannot_join_end_with_the_reason(first: Cluster) -> None:
         return server.logged().splitlines()[-1]
 
     assert "apt install etcd-server" in reason(s2, "--etcd=no-such-etcd")
-    assert "its keyspace is other, but that of s1 is dkron" in reason(s2, "--keyspace=other")
-    assert "its history is store, but that of s1 is sqlite" in reason(s2, "--history=store")
+    assert reason(s2, "--keyspace=other") == Mentions("is other … s1 is dkron … --keyspace")
+    assert reason(s2, "--history=store") == Mentions("is store … s1 is sqlite … --history")
     assert "check the address and --encrypt" in reason(s2, f"--encrypt={base64.b64encode(os.urandom(16)).decode()}")
     with socket.create_server((HOST, s2.etcd_port)):
         assert "choose another port with --etcd-port" in reason(s2)
     with socket.create_server((HOST, s1.etcd_port)):
-        assert "s1 can't share its store: etcd can't listen" in reason(s2)
+        assert reason(s2) == Mentions("s1 can't share … etcd can't listen")
 
     s3.start([])
     until(s3.leads, 60, "s3 leads a cluster of its own")
     s3.call("PUT", "/v1/roles/mine", {"level": "viewer"})
     s3.stop()
-    assert "s1 is also a server, but has jobs or settings of its own" in reason(s3)
+    assert reason(s3) == Mentions("s1 is … can't be merged … --data-dir")
 
     assert s1.store_members() == {}
     verdict = first.judge(since, int(time.time()))
@@ -171,6 +172,6 @@ def test_the_first_server_is_lost_before_it_has_given_a_seat(make_cluster, used)
     until(lambda: "another server asks to join" in s1.logged(), 60, "s2 asks for a seat")
     s1.clean_up()
     if used:
-        assert_soon(lambda: "no server with its store answers" in s2.problems(), 60, "s2 waits")
+        assert_soon(lambda: "its store answers" in s2.problems(), 60, "s2 waits")
     else:
         assert_soon(s2.leads, 60, "s2 leads again")

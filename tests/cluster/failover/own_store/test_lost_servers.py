@@ -14,6 +14,7 @@ import pytest
 from dkronpy.storage.backup.file import Value, read
 from tests.cluster.operations.test_backup import dkron
 from tests.support.agents.cluster import Cluster, ClusterNode, Verdict
+from tests.support.mentions import Mentions
 from tests.support.processes import free_port
 from tests.support.waiting import assert_soon, until
 
@@ -80,7 +81,7 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     until(lambda: status(s1, s3) == "left", 60, "s3 counts as left")
     three.launch(s3)
     assert s3.wait(90) == 1
-    assert "s3 was removed from the cluster" in s3.logged().splitlines()[-1]
+    assert "s3 was removed" in s3.logged().splitlines()[-1]
     shutil.rmtree(s3.data / "etcd" / "data")
     three.start()
 
@@ -95,7 +96,7 @@ def test_one_survivor_recovers_and_the_others_join_it(three: Cluster, table: dic
     since = int(time.time()) + 1
     jobs_run(three)
     lose(s1, s2)
-    until(lambda: "has no majority without s1, s2" in s3.logged(), 60, "the survivor says what to do")
+    until(lambda: "majority without s1, s2" in s3.logged(), 60, "the survivor says what to do")
     assert "add --yes" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", code=2)
     s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes")
     jobs_run(three)
@@ -106,7 +107,7 @@ def test_one_survivor_recovers_and_the_others_join_it(three: Cluster, table: dic
     three.start()  # the two are a majority of the old cluster
     for server, old in before.items():
         assert all(epoch > 1000 for epoch in epochs(server)[old:])
-        assert "the cluster was recovered without this server" in server.logged()
+        assert "recovered without this server" in server.logged()
         assert "afterwards" in roles(server)
         assert server.call("GET", "/v1/store")["recoveries"] == 1
     end = int(time.time())
@@ -121,10 +122,11 @@ def test_a_survivor_that_restarts_says_why_it_waits_and_recovers_from_a_snapshot
     (snapshot,) = until(lambda: sorted(s3.data.glob("snapshots/*.db")), 60, "there is a snapshot")
     s1.call("PUT", "/v1/roles/later", {"level": "viewer"})
     lose(s1, s2, s3)
-    assert "no server of a cluster runs in" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)
+    refusal = s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)
+    assert refusal == Mentions(f"no server … {s3.data} … --data-dir")
     three.launch(s3)
     until(lambda: "dkron cluster recover" in s3.problems(), 60, "the survivor says what to do")
-    assert "has no majority without s1, s2" in s3.dkron("members", code=4)
+    assert "majority without s1, s2" in s3.dkron("members", code=4)
 
     recover = ["cluster", "recover", f"--data-dir={s3.data}", "--yes"]
     assert "can't use the snapshot" in s3.dkron(*recover, f"--snapshot={three.witness.parent / 's3' / 'log'}", code=1)

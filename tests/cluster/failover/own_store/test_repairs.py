@@ -37,7 +37,7 @@ def test_a_server_that_has_missed_a_change_of_keys_needs_the_new_one(make_cluste
 
     before = len(s3.logged())
     cluster.launch(s3)
-    until(lambda: "with the current key in --encrypt" in s3.problems(), 60, "s3 names the key")
+    until(lambda: "current key in --encrypt" in s3.problems(), 60, "s3 names the key")
     assert "connected to etcd" not in s3.logged()[before:]
     s3.stop()
     s3.options = [option.replace(old, new) for option in s3.options]

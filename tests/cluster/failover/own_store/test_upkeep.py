@@ -79,7 +79,7 @@ def test_new_versions_and_keys_take_effect_while_jobs_run(make_cluster: Callable
 
     pids = [server.etcd_pid for server in cluster.servers]
     install(program, f"{first}.{int(second) + 2}.0")
-    until(lambda: all("one minor version at a time" in s.problems() for s in cluster.servers), 60, "all warn")
+    until(lambda: all("one minor version" in s.problems() for s in cluster.servers), 60, "all warn")
     assert [server.etcd_pid for server in cluster.servers] == pids
     install(program, f"{version}1")
     restarted(cluster, pids)

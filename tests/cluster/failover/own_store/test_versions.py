@@ -10,6 +10,7 @@ import pytest
 
 from tests.cluster.failover.own_store.test_upkeep import install
 from tests.support.agents.cluster import Cluster
+from tests.support.mentions import Mentions
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -26,11 +27,8 @@ def test_servers_stay_on_the_etcd_that_has_worked(make_cluster: Callable[..., Cl
     version = s1.call("GET", "/v1/store")["members"][0]["version"]
 
     install(program, f"{version}1", command="false")
-    until(
-        lambda: all(f"has crashed here, so this server stays on {version}" in s.logged() for s in cluster.servers),
-        100,
-        "all have gone back",
-    )
+    fallback = Mentions(f"crashed … stays on {version}")
+    until(lambda: all(fallback in s.logged().splitlines() for s in cluster.servers), 100, "all have gone back")
     cluster.wait_for_store()
     assert not any("joins the cluster anew" in server.logged() for server in cluster.servers)
 

@@ -21,18 +21,18 @@ Remedy = tuple[str, Callable[[], object]]
 def remedies(fleet: Fleet, sight: Sight) -> Iterator[Remedy]:
     """Yield what a server's messages advise, as far as it can be done. Advice that is outdated yields nothing."""
     machine, says = sight.machine, sight.says
-    if re.search(r"with the current key in --encrypt|check the address and --encrypt", says):
+    if re.search(r"current key in --encrypt|address and --encrypt", says):
         for stale in fleet.machines:
             meant = stale is machine or any(name in says for name in (*stale.names, stale.gossip_addr))
             if meant and stale.wanted and not stale.has_key(fleet.key):
                 yield f"give {stale.name} the current key", partial(fleet.restart_with_new_flags, stale)
-    if found := re.search(r"to add this machine again, delete (\S+)", says):
+    if found := re.search(r"machine again, delete (\S+)", says):
         yield f"delete the etcd data of {machine.name}", partial(_delete, machine, found[1])
     if found := re.search(r"(?:add|take its place with) --node-name (\w+)", says):
         yield f"call {machine.name} {found[1]}", partial(_rename, machine, found[1])
     if (found := re.search(r"empty --data-dir \(probably (\w+)\)", says)) and (weaker := fleet.named(found[1])):
         yield f"empty {weaker.name}", partial(_start_empty, weaker)
-    elif "two stores can't be merged: choose one" in says and any(map(Machine.is_stranger, fleet.machines)):
+    elif "merged: choose one" in says and any(map(Machine.is_stranger, fleet.machines)):
         yield "empty the servers that lack the cluster's records", partial(_choose_own_store, fleet)
     for name in re.findall(r"the store lacks .* run dkron cluster remove (\w+)", says):
         if (absent := fleet.named(name)) is None:

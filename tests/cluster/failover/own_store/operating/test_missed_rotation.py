@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.cluster.failover.own_store.operating.fleet import Fleet
+from tests.support.mentions import Mentions
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(400)]
@@ -28,7 +29,7 @@ def test_a_recovery_is_refused_for_as_long_as_the_moved_servers_run(make_cluster
         until(lambda: "shares no key" in (says := s3.problems()) and node in says, 60, f"s3 notices {node}")
         assert "cluster recover" not in s3.problems()
         refusal = s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)
-        assert "other servers may have newer data: this server shares no key" in refusal
+        assert Mentions("newer data … shares no key") in refusal.splitlines()
 
     # The others call it at its old address.
     s3.boot()

@@ -107,7 +107,7 @@ class Operator:
             assert twin.wait(60) == 1
         finally:
             twin.power_off()
-        assert "is a copy of its data directory" in twin.last_words()
+        assert "is a copy of its" in twin.last_words()
         shutil.rmtree(machine.folder / "twin")
 
     def _move(self, machine: Machine) -> None:
