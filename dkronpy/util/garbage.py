@@ -1,4 +1,4 @@
-"""Garbage collection in processes that hold much in memory for long."""
+"""Tunes the garbage collector for long-running processes that hold many objects."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import gc
 
 
 def collect_only_new() -> None:
-    """Turn the garbage collection on for what is made from now on: with 100,000 jobs, what is already loaded would add
-    75 ms to each pass."""
+    """Enable garbage collection, but only for objects created from now on. With 100,000 jobs, scanning the objects that
+    are already loaded would add 75 ms to each pass."""
     gc.freeze()
     gc.set_threshold(50_000, 20, 50)
     gc.enable()

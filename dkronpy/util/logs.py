@@ -22,13 +22,12 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_FIRST = ("job", "execution", "group", "epoch", "node")
-"""Fields that come first, in this order."""
-_STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
-_CORE = frozenset(["time", "level", "logger", "message", "exception", "stack"])
+_LEADING_FIELDS = ("job", "execution", "group", "epoch", "node")
+_LOG_RECORD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
+_RESERVED_JSON_KEYS = frozenset(["time", "level", "logger", "message", "exception", "stack"])
 
 
-class _Formatter(logging.Formatter):
+class _BaseFormatter(logging.Formatter):
     """The common part of both formats."""
 
     def __init__(self, node: str) -> None:
@@ -46,12 +45,13 @@ class _Formatter(logging.Formatter):
         try:
             return record.getMessage()
         except Exception as error:  # noqa: BLE001 -- arguments may raise anything when formatted
-            return f"{_text(record.msg)} {_text(record.args)} (not formatted: {type(error).__name__})"
+            return f"{_safe_str(record.msg)} {_safe_str(record.args)} (not formatted: {type(error).__name__})"
 
     def fields(self, record: logging.LogRecord) -> dict[str, Any]:
         """Return the structured fields."""
-        given = {key: value for key, value in vars(record).items() if key not in _STANDARD} | {"node": self._node}
-        return {key: given[key] for key in _FIRST if key in given} | given
+        fields = {key: value for key, value in vars(record).items() if key not in _LOG_RECORD_ATTRIBUTES}
+        fields["node"] = self._node
+        return {key: fields[key] for key in _LEADING_FIELDS if key in fields} | fields
 
     def traces(self, record: logging.LogRecord) -> dict[str, str]:
         """Return the traceback and the stack, if the record has them."""
@@ -65,16 +65,16 @@ class _Formatter(logging.Formatter):
         return traces
 
 
-class TextFormatter(_Formatter):
+class TextFormatter(_BaseFormatter):
     """`2026-11-21T07:00:00.123Z INFO  message job=backup node=n1`. Tracebacks follow on their own lines."""
 
     def format(self, record: logging.LogRecord) -> str:
-        fields = "".join(f" {key}={_word(value)}" for key, value in self.fields(record).items())
+        fields = "".join(f" {key}={_quote_if_needed(value)}" for key, value in self.fields(record).items())
         line = f"{self.time(record)} {record.levelname:<5} {one_line(self.message(record))}{fields}"
         return "\n".join([line, *self.traces(record).values()])
 
 
-class JsonFormatter(_Formatter):
+class JsonFormatter(_BaseFormatter):
     """One object per line: time, level, logger, message, the fields, exception and stack."""
 
     def format(self, record: logging.LogRecord) -> str:
@@ -83,61 +83,60 @@ class JsonFormatter(_Formatter):
             "level": record.levelname.lower(),
             "logger": record.name,
             "message": self.message(record),
-            **{f"{key}_" if key in _CORE else key: value for key, value in self.fields(record).items()},
+            **{f"{key}_" if key in _RESERVED_JSON_KEYS else key: value for key, value in self.fields(record).items()},
             **self.traces(record),
         }
         try:
-            return json.dumps(content, default=_text, allow_nan=False)
+            return json.dumps(content, default=_safe_str, allow_nan=False)
         except (TypeError, ValueError, RecursionError):  # NaN, a cycle, or keys that are not text
-            return json.dumps({key: _text(value) for key, value in content.items()})
+            return json.dumps({key: _safe_str(value) for key, value in content.items()})
 
 
 # ---- A thread writes the lines, so that a reader that has stopped, or a file that hangs, holds up nothing else.
 
 BACKLOG: Final = 20_000
-"""The most lines that wait in memory. Further ones are left out."""
-_AT_EXIT: Final = 2.0
-"""Seconds that a process waits for its last lines."""
+"""Further lines are dropped while this many wait to be written."""
+_FLUSH_TIMEOUT_SECONDS: Final = 2.0
 _WRITER: Final = Threads("the log")
 
 
-class _Handler(logging.Handler):
+class _StderrHandler(logging.Handler):
     """Writes to the descriptor of stderr. A thread that hangs in `sys.stderr` would keep Python from exiting."""
 
     def __init__(self) -> None:
         super().__init__()
         self._descriptor, self._encoding = sys.stderr.fileno(), sys.stderr.encoding
-        self._left_out = 0
+        self._dropped_lines = 0
 
     def emit(self, record: logging.LogRecord) -> None:
         if _WRITER.waiting >= BACKLOG:
-            self._left_out += 1
+            self._dropped_lines += 1
             return
-        if self._left_out:
-            text = f"{self._left_out} lines are missing here: nothing was reading the log"
-            self._left_out = 0
-            self._add(log.makeRecord(log.name, logging.WARNING, "", 0, text, (), None))
-        self._add(record)
+        if self._dropped_lines:
+            text = f"{self._dropped_lines} lines are missing here: nothing was reading the log"
+            self._dropped_lines = 0
+            self._enqueue(log.makeRecord(log.name, logging.WARNING, "", 0, text, (), None))
+        self._enqueue(record)
 
     def flush(self) -> None:
-        wait([_WRITER.start(_nothing)], _AT_EXIT)
+        wait([_WRITER.start(_flush_marker)], _FLUSH_TIMEOUT_SECONDS)
 
-    def _add(self, record: logging.LogRecord) -> None:
+    def _enqueue(self, record: logging.LogRecord) -> None:
         _WRITER.start(self._write, f"{self.format(record)}\n".encode(self._encoding, "backslashreplace"))
 
     def _write(self, line: bytes) -> None:
-        """If this fails, there is no place to say so."""
+        """Write the whole line. Errors are never reported, because the log is the only place for them."""
         while line:
             line = line[os.write(self._descriptor, line) :]
 
 
 async def written() -> None:
     """Wait until all lines so far are in the log."""
-    await _WRITER.run(_nothing)
+    await _WRITER.run(_flush_marker)
 
 
-def _nothing() -> None:
-    """Take a turn after the lines that wait."""
+def _flush_marker() -> None:
+    """Do nothing. The writer works in order, so once this has run, all earlier lines are written."""
 
 
 # ---- Sets up the log.
@@ -148,14 +147,14 @@ def configure(level: str, fmt: str, node: str) -> None:
 
     `level` is debug, info, warning, error or critical; `fmt` is text or json. Every line carries the `node` name.
     Raises ValueError for an unknown level, KeyError for an unknown format."""
-    handler = _Handler()
+    handler = _StderrHandler()
     handler.setFormatter({"text": TextFormatter, "json": JsonFormatter}[fmt](node))
     set_level(level)
     logging.getLogger().handlers[:] = [handler]
     logging.captureWarnings(capture=True)
-    sys.excepthook = _uncaught
-    threading.excepthook = _uncaught_in_thread
-    sys.unraisablehook = _unraisable
+    sys.excepthook = _log_uncaught
+    threading.excepthook = _log_uncaught_in_thread
+    sys.unraisablehook = _log_unraisable
 
 
 def set_level(level: str) -> None:
@@ -178,37 +177,37 @@ class FirstFailure:
         self._failing = False
 
 
-def _uncaught(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+def _log_uncaught(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
     if issubclass(kind, KeyboardInterrupt):
         sys.__excepthook__(kind, error, trace)
     else:
         log.critical("uncaught exception", exc_info=(kind, error, trace))
 
 
-def _uncaught_in_thread(hook: threading.ExceptHookArgs) -> None:
+def _log_uncaught_in_thread(hook: threading.ExceptHookArgs) -> None:
     if not issubclass(hook.exc_type, SystemExit):
         name = hook.thread.name if hook.thread else "unknown"
         error = hook.exc_value or hook.exc_type()
         log.critical("uncaught exception in thread %s", name, exc_info=(hook.exc_type, error, hook.exc_traceback))
 
 
-def _unraisable(hook: sys.UnraisableHookArgs) -> None:
+def _log_unraisable(hook: sys.UnraisableHookArgs) -> None:
     message = hook.err_msg or "exception ignored in"
     error = hook.exc_value or hook.exc_type()
     log.error("%s %r", message, hook.object, exc_info=(hook.exc_type, error, hook.exc_traceback))
 
 
-def _text(value: object) -> str:
+def _safe_str(value: object) -> str:
     """Return a value as text, even if its own conversion fails."""
     try:
         return str(value)
-    except Exception as error:  # noqa: BLE001 -- foreign code
+    except Exception as error:  # noqa: BLE001 -- `__str__` may raise anything
         return f"<{type(value).__name__}: {type(error).__name__}>"
 
 
-def _word(value: object) -> str:
+def _quote_if_needed(value: object) -> str:
     """Return a value as one word, quoted if it has spaces, quotes, `=` or unprintable characters."""
-    text = _text(value)
+    text = _safe_str(value)
     plain = text and text.isprintable() and not set(text) & set(' "=')
     return text if plain else json.dumps(text, ensure_ascii=not text.isprintable())
 

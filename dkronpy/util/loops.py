@@ -1,4 +1,4 @@
-"""Keeps what waits for the outside from holding up anything else on an event loop, whichever library it is in."""
+"""Isolates blocking calls on an event loop, so that a hanging name server or file can't stall unrelated work."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from typing import Any, Final, cast
 
 from dkronpy.util.threads import Threads
 
-_NAMES: Final = Threads("host names", 500)
-_EACH_FUNCTION: Final = 8
-"""Threads for each function that is passed to `asyncio.to_thread`."""
+_RESOLVER_THREADS: Final = Threads("host names", 500)
+_MAX_THREADS_PER_FUNCTION: Final = 8
+"""This applies to each function that is passed to `asyncio.to_thread`."""
 
 
 class Separated:
-    """A base of event loops. It replaces their few shared threads, which a silent name server or a hanging file would
-    use up."""
+    """A mixin for event loop classes. It replaces their small shared thread pool, which hanging calls would use up.
+    Overriding the loop's methods also covers the calls that libraries make."""
 
     async def getaddrinfo(
         self,
@@ -35,24 +35,23 @@ class Separated:
         """Look up each name in a thread of its own, and an IP address at once."""
         if host is None or is_address(host):
             return socket.getaddrinfo(host, port, family, type, proto, flags)
-        return list(await _NAMES.ask(socket.getaddrinfo, host, port, family, type, proto, flags))
+        return list(await _RESOLVER_THREADS.ask(socket.getaddrinfo, host, port, family, type, proto, flags))
 
     def run_in_executor(self, executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        """Without an executor, each function has its own threads."""
-        submit = _threads_for(_name(func)).start if executor is None else executor.submit
+        """Run the function in the executor, or without one in a thread pool of that function's own."""
+        submit = _threads_for(_qualified_name(func)).start if executor is None else executor.submit
         return asyncio.wrap_future(submit(func, *args), loop=cast("asyncio.AbstractEventLoop", self))
 
 
 async def canonical_name(host: str, within: float) -> str:
     """Return a host's full name as the resolver knows it, or "" if it gives none. Raises UnicodeError or OSError,
-    including TimeoutError after `within` seconds."""
+    including TimeoutError."""
     async with asyncio.timeout(within):
         addresses = await asyncio.get_running_loop().getaddrinfo(host, None, flags=socket.AI_CANONNAME)
     return next((name for _, _, _, name, _ in addresses if name), "")
 
 
 def is_address(host: object) -> bool:
-    """Whether a host is an IP address, which needs no look-up."""
     try:
         ip_address(str(host))
     except ValueError:
@@ -62,10 +61,10 @@ def is_address(host: object) -> bool:
 
 @cache
 def _threads_for(function: str) -> Threads:
-    return Threads(function, _EACH_FUNCTION)
+    return Threads(function, _MAX_THREADS_PER_FUNCTION)
 
 
-def _name(function: object) -> str:
+def _qualified_name(function: object) -> str:
     """Name the function that does the work. `asyncio.to_thread` wraps it in the `run` of a context."""
     while isinstance(function, partial):
         in_context = isinstance(getattr(function.func, "__self__", None), Context)

@@ -7,34 +7,35 @@ import unicodedata
 from typing import Final
 
 MAX_LINE: Final = 300
-"""The most characters of a line of output."""
-_SEQUENCE: Final = re.compile(
+_ESCAPE_SEQUENCE_PATTERN: Final = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours, cursor
     r"|\x1b[\]PX^_].*?(?:\x1b\\|\x07|$)"  # titles, links, device control
     r"|\x1b[ -/]*[0-~]",
     re.MULTILINE,
 )
 _JOINERS: Final = "\u200c\u200d"
-"""Some scripts and emoji need these."""
+"""These invisible characters are kept, because some scripts and emoji need them."""
 
 
 def plain(text: str) -> str:
     """Return the text without terminal sequences, and without characters that are invisible or reorder others. Line
     breaks and tabs stay. Of a line that was written over itself, as progress bars are, the last version stays."""
-    return "\n".join(map(_line, _SEQUENCE.sub("", text).split("\n")))
+    return "\n".join(map(_sanitize_line, _ESCAPE_SEQUENCE_PATTERN.sub("", text).split("\n")))
 
 
-def _line(line: str) -> str:
+def _sanitize_line(line: str) -> str:
     if line.isprintable():
         return line
-    versions = ("".join(map(_character, version)) for version in reversed(line.split("\r")))
+    versions = ("".join(map(_sanitize_char, version)) for version in reversed(line.split("\r")))
     return next((version for version in versions if version and not version.isspace()), "")
 
 
-def _character(char: str) -> str:
+def _sanitize_char(char: str) -> str:
     if char == "\t" or char in _JOINERS or char.isprintable():
         return char
-    return " " if unicodedata.category(char).startswith("Z") else "\ufffd" if "\ud800" <= char <= "\udfff" else ""
+    if unicodedata.category(char).startswith("Z"):  # any kind of space
+        return " "
+    return "\ufffd" if "\ud800" <= char <= "\udfff" else ""
 
 
 def one_line(text: str, limit: int = MAX_LINE) -> str:

@@ -19,12 +19,12 @@ def needed(
     *,
     asked: Callable[[], bool] = lambda: False,
 ) -> asyncio.Task[None]:
-    """Run `work` in the group until the task is cancelled. It may also end by itself when `asked` returns true.
+    """Run `work` in the group until the task is cancelled. It may also end by itself when `may_end` returns true.
 
     A TaskGroup continues when a task returns, and when a library ends it with a CancelledError. Here, both raise
-    TaskEnded, which ends the group like any other error."""
-    task = group.create_task(_go_on(work, name, asked), name=name)
-    task.add_done_callback(lambda _: work.close())  # in case it was cancelled before it began
+    TaskEndedError, which ends the group like any other error."""
+    task = group.create_task(_supervise(work, name, asked), name=name)
+    task.add_done_callback(lambda _: work.close())  # This avoids "never awaited" after an early cancellation.
     return task
 
 
@@ -36,29 +36,28 @@ def leaves(error: BaseException) -> list[BaseException]:
 
 
 @contextmanager
-def uncancelled(meaning: Exception) -> Generator[None]:
-    """Raise `meaning` if a library raises CancelledError although nobody has cancelled the task. grpc does this when
-    its connection is closed."""
+def uncancelled(replacement: Exception) -> Generator[None]:
+    """Raise `replacement` if a library raises CancelledError although nobody has cancelled the task. grpc does this
+    when its connection is closed."""
     try:
         yield
     except asyncio.CancelledError as error:
-        if _cancelled():
+        if _is_current_task_cancelled():
             raise
-        raise meaning from error
+        raise replacement from error
 
 
-async def _go_on(work: Coroutine[Any, Any, object], name: str, asked: Callable[[], bool]) -> None:
+async def _supervise(work: Coroutine[Any, Any, object], name: str, may_end: Callable[[], bool]) -> None:
     try:
         with uncancelled(TaskEnded(f"{name} was cancelled unexpectedly")):
             await work
     except Exception as error:
         error.add_note(f"in the task: {name}")
         raise
-    if not _cancelled() and not asked():
+    if not _is_current_task_cancelled() and not may_end():
         raise TaskEnded(f"{name} ended unexpectedly")
 
 
-def _cancelled() -> bool:
-    """Whether the current task has been cancelled."""
+def _is_current_task_cancelled() -> bool:
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0

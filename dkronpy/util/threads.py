@@ -1,4 +1,4 @@
-"""Threads for work that may hang on the outside: a name server, a user database, a network drive."""
+"""Thread pools for blocking calls that may hang, for example on a name server, a user database or a network drive."""
 
 from __future__ import annotations
 
@@ -16,21 +16,19 @@ log = logging.getLogger(__name__)
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_IDLE: Final = 5.0
-"""Seconds that a thread waits for more work."""
-_LONG: Final = 30.0
-"""Seconds after which the log says what `run` is waiting for."""
-_MOMENT: Final = 0.25
-"""Seconds that a glance may take."""
+_IDLE_TIMEOUT_SECONDS: Final = 5.0
+_SLOW_CALL_WARNING_SECONDS: Final = 30.0
+_MAX_READ_WAIT_SECONDS: Final = 0.25
 
 
 class Threads:
-    """The threads for one kind of work, so that no other kind waits for it. Each call gets its own; beyond `most`,
-    calls wait in order. The threads don't keep the process from ending. `kind` names what they wait for."""
+    """A thread pool for one kind of work, so that no other kind waits for it. Beyond `max_threads`, calls wait in
+    order. Unlike those of ThreadPoolExecutor, hanging threads don't keep the process from exiting. `kind` names what
+    the calls wait for, in messages."""
 
     def __init__(self, kind: str, most: int = 1) -> None:
         self._kind = kind
-        self._most = most
+        self._max_threads = most
         self._lock = threading.Condition()
         self._threads = self._idle = 0
         self._waiting: deque[tuple[Future[Any], Callable[[], object]]] = deque()
@@ -42,41 +40,41 @@ class Threads:
         return len(self._waiting)
 
     async def run(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        """Return the result of the work. If this is cancelled, work that has begun goes on, and other work never
-        begins."""
-        import asyncio  # commands that only `start` work begin sooner without it
+        """Run the work in a thread and return its result. Cancelling only stops work that has not begun."""
+        import asyncio  # Imported late, so that commands which only use `submit` start faster.
 
-        warning = asyncio.get_running_loop().call_later(_LONG, log.warning, "still waiting for %s", self._kind)
+        loop = asyncio.get_running_loop()
+        warning = loop.call_later(_SLOW_CALL_WARNING_SECONDS, log.warning, "still waiting for %s", self._kind)
         try:
             return await asyncio.wrap_future(self.start(work, *args, **kwargs))
         finally:
             warning.cancel()
 
     async def ask(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        """Like `run`, for a look-up. Callers with the same question share one answer, so a question that hangs takes
-        one thread, however often it is asked. The arguments must be hashable."""
+        """Run a look-up like `run`, but let concurrent calls with equal arguments share one result. So a look-up that
+        hangs takes one thread, however often it is repeated. The arguments must be hashable."""
         import asyncio
 
-        question = (work, args, *kwargs.items())
+        call_key = (work, args, *kwargs.items())
         with self._lock:
-            answer = self._shared.get(question)
-            if answer is None or answer.done():
-                answer = self._shared[question] = _Shared()
-                answer.add_done_callback(partial(self._forget, question))
-                self._add(answer, partial(work, *args, **kwargs))
-        return await asyncio.wrap_future(answer)
+            future = self._shared.get(call_key)
+            if future is None or future.done():
+                future = self._shared[call_key] = _SharedFuture()
+                future.add_done_callback(partial(self._forget, call_key))
+                self._enqueue(future, partial(work, *args, **kwargs))
+        return await asyncio.wrap_future(future)
 
     def start(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        """Begin the work. It fails with OSError if the system has no thread for it."""
+        """Queue the work. The future fails with OSError if the system can't create a thread."""
         future = Future[T]()
-        self._add(future, partial(work, *args, **kwargs))
+        self._enqueue(future, partial(work, *args, **kwargs))
         return future
 
-    def _add(self, future: Future[Any], work: Callable[[], object]) -> None:
+    def _enqueue(self, future: Future[Any], work: Callable[[], object]) -> None:
         with self._lock:
-            if self._idle <= len(self._waiting) and self._threads < self._most:
+            if self._idle <= len(self._waiting) and self._threads < self._max_threads:
                 try:
-                    threading.Thread(target=self._work, name=self._kind, daemon=True).start()
+                    threading.Thread(target=self._worker_loop, name=self._kind, daemon=True).start()
                 except RuntimeError:
                     future.set_exception(OSError(errno.EAGAIN, f"the system has no thread left for {self._kind}"))
                     return
@@ -84,29 +82,29 @@ class Threads:
             self._waiting.append((future, work))
             self._lock.notify()
 
-    def _work(self) -> None:
-        while task := self._next():
-            _do(*task)
-            del task  # its result may be large
+    def _worker_loop(self) -> None:
+        while task := self._next_call():
+            _run_call(*task)
+            del task  # Don't hold on to a large result while waiting for the next call.
 
-    def _next(self) -> tuple[Future[Any], Callable[[], object]] | None:
+    def _next_call(self) -> tuple[Future[Any], Callable[[], object]] | None:
         """Return the next work, or None if this thread is to end."""
         with self._lock:
             self._idle += 1
-            self._lock.wait_for(lambda: self._waiting, _IDLE)
+            self._lock.wait_for(lambda: self._waiting, _IDLE_TIMEOUT_SECONDS)
             self._idle -= 1
             if self._waiting:
                 return self._waiting.popleft()
             self._threads -= 1
             return None
 
-    def _forget(self, question: Hashable, answer: Future[Any]) -> None:
+    def _forget(self, call_key: Hashable, future: Future[Any]) -> None:
         with self._lock:
-            if self._shared.get(question) is answer:
-                del self._shared[question]
+            if self._shared.get(call_key) is future:
+                del self._shared[call_key]
 
 
-def _do(future: Future[Any], work: Callable[[], object]) -> None:
+def _run_call(future: Future[Any], work: Callable[[], object]) -> None:
     if future.set_running_or_notify_cancel():
         try:
             future.set_result(work())
@@ -114,29 +112,30 @@ def _do(future: Future[Any], work: Callable[[], object]) -> None:
             future.set_exception(error)
 
 
-class _Shared(Future[Any]):
-    """An answer that several callers may wait for, so none of them can cancel it."""
+class _SharedFuture(Future[Any]):
+    """A future that several callers may wait for, so none of them can cancel it."""
 
     def cancel(self) -> bool:
         return False
 
 
 class Glance(Generic[T]):
-    """A quick look at files, for a caller that can't await it. The first look happens at once. `look` must not
-    raise."""
+    """Calls a function that may hang on a file, for callers that can't await it. The constructor makes the first call
+    directly. The function must not raise."""
 
     def __init__(self, kind: str, look: Callable[[], T]) -> None:
         self._thread = Threads(kind)
-        self._look = look
-        self._seen = look()
-        self._looking: Future[None] | None = None
+        self._read = look
+        self._last_result = look()
+        self._pending_read: Future[None] | None = None
 
     def __call__(self) -> T:
-        """Look again. While a look hangs, return what the last one saw: only the first caller waits, for a moment."""
-        if self._looking is None or self._looking.done():
-            self._looking = self._thread.start(self._look_again)
-            wait([self._looking], _MOMENT)
-        return self._seen
+        """Return a fresh result, or the previous one if the function hangs. Only the first caller then waits,
+        briefly."""
+        if self._pending_read is None or self._pending_read.done():
+            self._pending_read = self._thread.start(self._refresh)
+            wait([self._pending_read], _MAX_READ_WAIT_SECONDS)
+        return self._last_result
 
-    def _look_again(self) -> None:
-        self._seen = self._look()
+    def _refresh(self) -> None:
+        self._last_result = self._read()

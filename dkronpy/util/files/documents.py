@@ -1,4 +1,4 @@
-"""Parses YAML, JSON and TOML.
+"""Parses YAML, JSON and TOML files that users write, such as job definitions and settings.
 
 Values stay as written. Only null, booleans and numbers are more than text: `on`, `12:30`, `0815` and dates stay text,
 as in the core schema of YAML 1.2, and a number such as `1.10` keeps its last zero.
@@ -18,16 +18,15 @@ from dkronpy.util.files.mistakes import json_fix, yaml_fix
 from dkronpy.util.files.text import FormatError
 
 MAX_DEPTH: Final = 100
-"""The deepest nesting of lists and objects."""
 MAX_DIGITS: Final = 1000
-"""The most digits of a whole number. Python reads at most 4,300."""
+"""Python itself refuses to parse more than 4,300 digits."""
 MAX_REPEATED: Final = 200_000
-"""The most values that a YAML file can have through aliases."""
-_SURROGATE: Final = re.compile(r"\\u[dD][89a-fA-F]")
+"""This keeps a small YAML file from expanding exponentially through aliases."""
+_SURROGATE_PATTERN: Final = re.compile(r"\\u[dD][89a-fA-F]")
 UNSEEN: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
-"""What people copy from web pages together with a name."""
-_SPACE: Final = re.compile(r"\s*")
-_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+"""Characters that users copy from web pages together with a name, without seeing them."""
+_SPACE_PATTERN: Final = re.compile(r"\s*")
+_YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class Number(float):
@@ -37,16 +36,16 @@ class Number(float):
     _text: str
 
     def __new__(cls, text: str | float) -> Number:
-        made = super().__new__(cls, text)
-        made._text = str(text)
-        return made
+        number = super().__new__(cls, text)
+        number._text = str(text)
+        return number
 
     def __str__(self) -> str:
         return self._text
 
 
 class Document(NamedTuple):
-    """A value and its place: `jobs.yml, document 2`."""
+    """A value, and its location for error messages: `jobs.yml, document 2`."""
 
     place: str
     value: Any
@@ -54,7 +53,7 @@ class Document(NamedTuple):
 
 def read_documents(text: str, source: str, progress: Callable[[int, int], None] | None = None) -> list[Document]:
     """Return the documents of the file `source`, with lists split into their items and without empty documents. Calls
-    `progress` as `parse` does.
+    `progress` as `parse_documents` does.
 
     Raises FormatError with the name of the file."""
     try:
@@ -63,35 +62,35 @@ def read_documents(text: str, source: str, progress: Callable[[int, int], None] 
         raise FormatError(f"{source}: {error}") from error
     documents: list[Document] = []
     for number, value in enumerate(values, 1):
-        place = f"{source}, document {number}"
+        location = f"{source}, document {number}"
         if isinstance(value, list):
             items: list[Any] = value
-            documents += (Document(f"{place}, item {index}", item) for index, item in enumerate(items, 1))
+            documents += (Document(f"{location}, item {index}", item) for index, item in enumerate(items, 1))
         elif value is not None:
-            documents.append(Document(place, value))
+            documents.append(Document(location, value))
     return documents
 
 
 def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None) -> list[Any]:
-    """Return the documents of a file; None for an empty one. Calls `progress(characters read, all)`.
+    """Return the documents of a file, with None for an empty document. Calls `progress(characters read, total)`.
 
     `suffix` is `.json` or `.toml` if only that is allowed. Anything else is YAML, which includes JSON. Raises
     FormatError."""
     if suffix == ".toml":
-        return [_toml(text)]
+        return [_parse_toml(text)]
     if suffix == ".json" or text.lstrip()[:1] in ("{", "["):
         try:
-            documents = list(_json(text))
+            documents = list(_parse_json(text))
             _check_depth(documents)
-            if _SURROGATE.search(text):
+            if _SURROGATE_PATTERN.search(text):
                 _check_characters(documents)
             return documents
         except json.JSONDecodeError as error:
             if suffix == ".json":
                 raise FormatError(json_fix(error)) from None
         except RecursionError:
-            raise _too_deep() from None
-    return _yaml(text, progress)
+            raise _depth_error() from None
+    return _parse_yaml(text, progress)
 
 
 def parse_one(text: str, suffix: str = "") -> Any:
@@ -111,23 +110,23 @@ def with_texts(value: Any) -> Any:
     return str(value) if isinstance(value, float) else value
 
 
-def _too_deep() -> FormatError:
+def _depth_error() -> FormatError:
     return FormatError(f"lists and objects are nested deeper than {MAX_DEPTH}")
 
 
-def _check_depth(value: object, left: int = MAX_DEPTH) -> None:
-    if left < 0:
-        raise _too_deep()
+def _check_depth(value: object, levels_left: int = MAX_DEPTH) -> None:
+    if levels_left < 0:
+        raise _depth_error()
     if isinstance(value, dict):
         value = [*cast("dict[object, object]", value).values()]
     if isinstance(value, list):
         for part in cast("list[object]", value):
             if isinstance(part, (dict, list)):
-                _check_depth(cast("object", part), left - 1)
+                _check_depth(cast("object", part), levels_left - 1)
 
 
 def _check_characters(value: object) -> None:
-    """Raise FormatError for half of a character, which JSON can write."""
+    """Raise FormatError for a lone surrogate, which JSON can express but UTF-8 can't."""
     try:
         json.dumps(value, ensure_ascii=False).encode()
     except UnicodeEncodeError as error:
@@ -135,48 +134,53 @@ def _check_characters(value: object) -> None:
         raise FormatError(f"\\u{ord(half):x} is half of a character: write the character itself") from None
 
 
-def _toml(text: str) -> object:
+def _parse_toml(text: str) -> object:
     try:
         table = tomllib.loads(text, parse_float=Number)
-    except ValueError as error:  # also for a number with too many digits
+    except ValueError as error:  # This includes a number with too many digits.
         raise FormatError(str(error)) from None
     except RecursionError:
-        raise _too_deep() from None
+        raise _depth_error() from None
     _check_depth(table)
     return table
 
 
-def _json(text: str) -> Iterator[object]:
+def _parse_json(text: str) -> Iterator[object]:
     """Yield the JSON values of a text, which are separated only by white space."""
     decoder = json.JSONDecoder(
-        object_pairs_hook=_unique, parse_int=_whole, parse_float=Number, parse_constant=_reject_constant
+        object_pairs_hook=_dict_without_duplicates,
+        parse_int=_parse_int,
+        parse_float=Number,
+        parse_constant=_reject_constant,
     )
-    position = _after_space(text, 0)
+    position = _skip_space(text, 0)
     while position < len(text):
         value, end = decoder.raw_decode(text, position)
         yield value
-        position = _after_space(text, end)
+        position = _skip_space(text, end)
 
 
-def _after_space(text: str, position: int) -> int:
-    match = _SPACE.match(text, position)
+def _skip_space(text: str, position: int) -> int:
+    match = _SPACE_PATTERN.match(text, position)
     return match.end() if match else position
 
 
-def _unique(items: list[tuple[str, Any]]) -> dict[str, Any]:
+def _dict_without_duplicates(items: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(items)
     if len(mapping) < len(items):
         seen: set[str] = set()
-        key = next(key for key, _ in items if key in seen or seen.add(key))
-        raise FormatError(_given_twice(key))
+        for key, _ in items:
+            if key in seen:
+                raise FormatError(_duplicate_key_message(key))
+            seen.add(key)
     return mapping
 
 
-def _given_twice(key: object) -> str:
+def _duplicate_key_message(key: object) -> str:
     return f"the key {str(key)[:80]!r} is given twice in one object: keep one of them"
 
 
-def _whole(text: str) -> int:
+def _parse_int(text: str) -> int:
     if len(text) > MAX_DIGITS:
         raise FormatError(f"a number has more than {MAX_DIGITS:,} digits: put it in quotes")
     return int(text)
@@ -186,22 +190,21 @@ def _reject_constant(text: str) -> object:
     raise FormatError(f"{text} is not a number in JSON: write a finite one")
 
 
-def _yaml(text: str, progress: Callable[[int, int], None] | None) -> list[Any]:
-    loader = _LOADER(text if progress is None else cast("str", _Stream(text, progress)))
+def _parse_yaml(text: str, progress: Callable[[int, int], None] | None) -> list[Any]:
+    loader = _YAML_LOADER(text if progress is None else cast("str", _ProgressStream(text, progress)))
     try:
-        return list(_Documents(loader.get_event))
+        return list(_YamlBuilder(loader.get_event))
     except yaml.MarkedYAMLError as error:
         raise FormatError(yaml_fix(error, text)) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
-        raise FormatError(
-            f"line {line} contains the character {chr(cast('int', error.character))!r}: remove it"
-        ) from None
+        character = chr(cast("int", error.character))
+        raise FormatError(f"line {line} contains the character {character!r}: remove it") from None
     finally:
         loader.dispose()
 
 
-class _Stream:
+class _ProgressStream:
     """A text that reports how much of it has been read."""
 
     def __init__(self, text: str, progress: Callable[[int, int], None]) -> None:
@@ -216,119 +219,120 @@ class _Stream:
         return part
 
 
-class _Documents:
+class _YamlBuilder:
     """Builds the values of YAML documents from libyaml's events. PyYAML's own constructor takes twice the time and
     three times the memory, and drops how numbers are written."""
 
     def __init__(self, next_event: Callable[[], Any]) -> None:
-        self._next = next_event
+        self._next_event = next_event
         self._anchors: dict[str, tuple[Any, int]] = {}
         """The values that have an anchor, and how many values each contains."""
-        self._values = 0
-        self._repeated = 0
+        self._value_count = 0
+        self._aliased_count = 0
 
     def __iter__(self) -> Iterator[Any]:
-        while not isinstance(event := self._next(), yaml.StreamEndEvent):
+        while not isinstance(event := self._next_event(), yaml.StreamEndEvent):
             if isinstance(event, yaml.DocumentStartEvent):
                 self._anchors = {}
-                yield self._value(self._next(), 0)
+                yield self._build_value(self._next_event(), 0)
 
-    def _value(self, event: Any, depth: int) -> Any:
+    def _build_value(self, event: Any, depth: int) -> Any:
         """Return the value that begins with an event. Raises yaml.MarkedYAMLError, and FormatError for too many aliases
         or levels."""
         kind = type(event)
-        before = self._values
-        self._values += 1
+        before = self._value_count
+        self._value_count += 1
         if kind is yaml.ScalarEvent:
-            value = _scalar(event)
+            value = _build_scalar(event)
             if event.anchor is not None and value is None:
-                raise _at(event, "a value can't begin with &")
+                raise _error_at(event, "a value can't begin with &")
         elif kind is yaml.AliasEvent:
-            return self._alias(event)
+            return self._resolve_alias(event)
         elif depth == MAX_DEPTH + 1:
-            raise _too_deep()
-        elif event.tag not in _COLLECTIONS:
-            raise _at(event, "tags are not supported: remove what begins with !")
+            raise _depth_error()
+        elif event.tag not in _COLLECTION_TAGS:
+            raise _error_at(event, "tags are not supported: remove what begins with !")
         elif kind is yaml.SequenceStartEvent:
             value: Any = []
-            while type(item := self._next()) is not yaml.SequenceEndEvent:
-                value.append(self._value(item, depth + 1))
+            while type(item := self._next_event()) is not yaml.SequenceEndEvent:
+                value.append(self._build_value(item, depth + 1))
         else:
-            value = self._mapping(depth + 1)
+            value = self._build_mapping(depth + 1)
         if event.anchor is not None:
-            self._anchors[event.anchor] = value, self._values - before
+            self._anchors[event.anchor] = value, self._value_count - before
         return value
 
-    def _mapping(self, depth: int) -> dict[Any, Any]:
+    def _build_mapping(self, depth: int) -> dict[Any, Any]:
         mapping: dict[Any, Any] = {}
         merged: list[dict[Any, Any]] = []
-        while type(event := self._next()) is not yaml.MappingEndEvent:
-            plain = type(event) is yaml.ScalarEvent
-            key: object = None if plain and event.anchor is None else self._value(event, depth)
-            if plain:
+        while type(event := self._next_event()) is not yaml.MappingEndEvent:
+            is_scalar = type(event) is yaml.ScalarEvent
+            # A scalar key always stays text. It is only built as a value to register its anchor.
+            key: object = None if is_scalar and event.anchor is None else self._build_value(event, depth)
+            if is_scalar:
                 key = event.value
             if not isinstance(key, str):
-                raise _at(event, "a key must be text: put the value in quotes if it begins with {")
-            if not key.isascii() and plain and event.implicit[0] and key.strip(UNSEEN) != key:
-                raise _at(event, "a no-break space or an invisible character is part of the name: remove it")
-            value_event = self._next()
-            value = self._value(value_event, depth)
-            if key == "<<" and plain and event.implicit[0]:
+                raise _error_at(event, "a key must be text: put the value in quotes if it begins with {")
+            if not key.isascii() and is_scalar and event.implicit[0] and key.strip(UNSEEN) != key:
+                raise _error_at(event, "a no-break space or an invisible character is part of the name: remove it")
+            value_event = self._next_event()
+            value = self._build_value(value_event, depth)
+            if key == "<<" and is_scalar and event.implicit[0]:
                 parts: list[Any] = value if isinstance(value, list) else [value]
                 if not all(isinstance(part, dict) for part in parts):
-                    raise _at(value_event, "<< needs an object, or a list of them")
+                    raise _error_at(value_event, "<< needs an object, or a list of them")
                 merged += parts
             elif key in mapping:
-                raise _at(event, _given_twice(key))
+                raise _error_at(event, _duplicate_key_message(key))
             else:
                 mapping[key] = value
         for part in merged:
             mapping = {**part, **mapping}
         return mapping
 
-    def _alias(self, event: Any) -> Any:
+    def _resolve_alias(self, event: Any) -> Any:
         """Return a copy of the value with an anchor."""
         if event.anchor not in self._anchors:
-            raise _at(event, "a value can't begin with *")
+            raise _error_at(event, "a value can't begin with *")
         value, size = self._anchors[event.anchor]
-        self._repeated += size
-        self._values += size
-        if self._repeated > MAX_REPEATED:
+        self._aliased_count += size
+        self._value_count += size
+        if self._aliased_count > MAX_REPEATED:
             raise FormatError(f"aliases repeat more than {MAX_REPEATED:,} values: write fewer")
-        return _copied(value)
+        return _deep_copy(value)
 
 
-def _copied(value: Any) -> Any:
+def _deep_copy(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _copied(part) for key, part in cast("dict[Any, Any]", value).items()}
-    return [_copied(part) for part in cast("list[Any]", value)] if isinstance(value, list) else value
+        return {key: _deep_copy(part) for key, part in cast("dict[Any, Any]", value).items()}
+    return [_deep_copy(part) for part in cast("list[Any]", value)] if isinstance(value, list) else value
 
 
-def _scalar(event: Any) -> Any:
+def _build_scalar(event: Any) -> Any:
     """Return the value of a scalar. Errors don't show it, because it may be a secret."""
     text: str = event.value
     if event.implicit[0]:  # without quotes and tag
-        for pattern, make in _PLAIN.get(text[:1], ()):
+        for pattern, make in _RESOLVERS_BY_FIRST_CHAR.get(text[:1], ()):
             if pattern.match(text):
                 return make(text)
         return text
     if event.tag is None or event.tag == "!":
         return text
-    make = _SCALARS.get(event.tag)
+    make = _SCALAR_CONSTRUCTORS.get(event.tag)
     if make is None:
-        raise _at(event, "a value can't begin with !")
+        raise _error_at(event, "a value can't begin with !")
     try:
         return make(text)
     except ValueError:
-        raise _at(event, "the value does not fit its tag: remove what begins with !") from None
+        raise _error_at(event, "the value does not fit its tag: remove what begins with !") from None
 
 
-def _at(event: Any, problem: str) -> yaml.MarkedYAMLError:
+def _error_at(event: Any, problem: str) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(None, None, problem, event.start_mark)
 
 
-_COLLECTIONS: Final = (None, "!", "tag:yaml.org,2002:seq", "tag:yaml.org,2002:map")
-_SCALARS: Final[dict[str, Callable[[str], object]]] = {
+_COLLECTION_TAGS: Final = (None, "!", "tag:yaml.org,2002:seq", "tag:yaml.org,2002:map")
+_SCALAR_CONSTRUCTORS: Final[dict[str, Callable[[str], object]]] = {
     "tag:yaml.org,2002:str": str,
     "tag:yaml.org,2002:null": lambda _: None,
     "tag:yaml.org,2002:bool": lambda text: {"true": True, "false": False}.get(text, text),  # `True` stays as written
@@ -346,14 +350,13 @@ RESOLVERS: Final = (
     ),
     ("merge", re.compile(r"<<$"), ["<"]),
 )
-"""Which plain scalars are more than text: (kind, pattern, first characters)."""
-_PLAIN: Final = {
+"""The unquoted scalars that are not strings, as (type, pattern, possible first characters)."""
+_RESOLVERS_BY_FIRST_CHAR: Final = {
     first: [
-        (pattern, _SCALARS[f"tag:yaml.org,2002:{kind}"])
+        (pattern, _SCALAR_CONSTRUCTORS[f"tag:yaml.org,2002:{kind}"])
         for kind, pattern, starts in RESOLVERS
         if first in starts and kind != "merge"
     ]
     for _, _, characters in RESOLVERS
     for first in characters
 }
-"""The patterns to try for a plain scalar, by its first character."""

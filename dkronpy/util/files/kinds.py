@@ -9,12 +9,11 @@ from typing import Any, Final, cast
 
 GZIP: Final = b"\x1f\x8b"
 BACKUP: Final = b'{"type":"backup"'
-"""How the text of a backup begins."""
-_PACKED: Final = (GZIP, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
-_BOLTDB: Final = 0xED0CDAED.to_bytes(4, "little")
-_SNAPSHOT: Final = b"*3\r\n$3\r\nset\r\n"
+_ARCHIVE_MAGICS: Final = (GZIP, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
+_BOLTDB_MAGIC: Final = 0xED0CDAED.to_bytes(4, "little")
+_DKRON_SNAPSHOT_PREFIX: Final = b"*3\r\n$3\r\nset\r\n"
 RAFT_FILE: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
-_TEXTS: Final = (
+_HINTS_BY_FIRST_LINE: Final = (
     (
         re.compile(
             r"@(reboot|yearly|annually|monthly|weekly|daily|midnight|hourly)\s+\S|[*\d][\d*/,~-]*(\s+[\w*/,~#-]+){4}\s"
@@ -25,18 +24,17 @@ _TEXTS: Final = (
     (re.compile(r"command\[[^\]]+\]\s*="), "a configuration of NRPE: use dkron import nrpe {}"),
     (re.compile(r"BEGIN:VCALENDAR", re.IGNORECASE), "a calendar: use dkron calendar set NAME --icalendar {}"),
 )
-"""Patterns for the first line, and what the file is."""
-_SETTINGS: Final = "a configuration of an agent: use dkron agent --config {}"
-_KEYS: Final = {
+_AGENT_CONFIG_HINT: Final = "a configuration of an agent: use dkron agent --config {}"
+_HINTS_BY_KEY: Final = {
     "apiVersion": "a Kubernetes manifest: use dkron import kubernetes {}",
     "services": "a Docker Compose file, which has no jobs: use docker compose -f {} up",
-    "data-dir": _SETTINGS,
-    "data_dir": _SETTINGS,
-    "server": _SETTINGS,
+    "data-dir": _AGENT_CONFIG_HINT,
+    "data_dir": _AGENT_CONFIG_HINT,
+    "server": _AGENT_CONFIG_HINT,
     "job_groups": "a configuration of dsari: use dkron import dsari with its directory",
 }
-"""Keys of a document that jobs don't have, and what the file is."""
-_DOCUMENT: Final = re.compile(r"^(- )?[\w-]+:(\s|$)", re.MULTILINE)
+"""Top-level keys that jobs don't have, and that therefore identify another kind of file."""
+_YAML_KEY_PATTERN: Final = re.compile(r"^(- )?[\w-]+:(\s|$)", re.MULTILINE)
 
 
 def kind_of_bytes(head: bytes, name: str) -> str:
@@ -45,39 +43,39 @@ def kind_of_bytes(head: bytes, name: str) -> str:
         return "empty"
     if begins_backup(head):
         return f"a backup: use dkron restore {name}"
-    if head.startswith(_SNAPSHOT) or (head[16:20] == _BOLTDB and name.endswith("raft.db")):
+    if head.startswith(_DKRON_SNAPSHOT_PREFIX) or (head[16:20] == _BOLTDB_MAGIC and name.endswith("raft.db")):
         return RAFT_FILE
-    if head[16:20] == _BOLTDB:
+    if head[16:20] == _BOLTDB_MAGIC:
         return f"the database of a Dkron 1: use dkron import boltdb {name}"
     if head.startswith(b"SQLite format 3\0"):
         return "a database of an agent, which belongs into its data directory"
-    if head.startswith(_PACKED) or head[257:262] == b"ustar":
+    if head.startswith(_ARCHIVE_MAGICS) or head[257:262] == b"ustar":
         return "compressed or an archive: unpack it first"
     text = head.removeprefix(BOM_UTF8).decode(errors="replace").lstrip()
     if text.startswith(("[", "{")):
         return "JSON: use dkron import dkron for jobs of Dkron, or dkron apply for other jobs"
-    return kind_of_text(text, name) or (f"YAML: use dkron apply {name}" if _DOCUMENT.search(text) else "")
+    return kind_of_text(text, name) or (f"YAML: use dkron apply {name}" if _YAML_KEY_PATTERN.search(text) else "")
 
 
 def kind_of_text(text: str, name: str) -> str:
-    """Return what a text file is and which command reads it; "" if it may contain documents."""
+    """Return what a text file is and which command reads it, or "" if it may be YAML or JSON."""
     lines = text[:10_000].splitlines()
     # Comments and a crontab's variables can come first.
     first = next((line.strip() for line in lines if line.strip() and not re.match(r"\s*(#|;|\w+\s*=)", line)), "")
-    return next((what.format(name) for pattern, what in _TEXTS if pattern.match(first)), "")
+    return next((hint.format(name) for pattern, hint in _HINTS_BY_FIRST_LINE if pattern.match(first)), "")
 
 
 def kind_of_document(value: object, name: str) -> str:
     """Return what a YAML or JSON file is and which command reads it, from one of its documents; "" if it may be a
     job."""
     keys = cast("dict[Any, Any]", value).keys() if isinstance(value, dict) else set[Any]()
-    if "schedule" in keys or "executor" in keys:  # a job with a misspelt field
+    if "schedule" in keys or "executor" in keys:  # This is a job, even if it has one of the other keys by mistake.
         return ""
-    return next((what.format(name) for key, what in _KEYS.items() if key in keys), "")
+    return next((hint.format(name) for key, hint in _HINTS_BY_KEY.items() if key in keys), "")
 
 
 def begins_backup(head: bytes) -> bool:
-    """Whether a file is a backup, compressed or not, from its first bytes."""
+    """Return whether a file is a backup, compressed or not, from its first bytes."""
     if head.startswith(GZIP):
         try:
             head = zlib.decompressobj(wbits=31).decompress(head, len(BACKUP))

@@ -8,10 +8,10 @@ from typing import Final
 
 import yaml
 
-_TAB: Final = "a tab: indent with spaces"
-_FENCE: Final = "remove the lines with ```"
-_JSON: Final = (
-    (r"```", _FENCE),
+_TAB_FIX: Final = "a tab: indent with spaces"
+_CODE_FENCE_FIX: Final = "remove the lines with ```"
+_JSON_FIXES: Final = (
+    (r"```", _CODE_FENCE_FIX),
     (r",\s*[}\]]", "remove the comma before {end}"),
     (r"(,\s*)?'", "write texts in double quotes"),
     (r"(,\s*)?[“”„‘’]", 'write plain quotes: "'),
@@ -22,12 +22,12 @@ _JSON: Final = (
     (r'["{\[\w-]', "a comma is missing before this"),
     (r"$", "the file ends early: a closing bracket or quote is missing"),
 )
-"""What follows the place of an error, and how to fix it."""
-_BACKSLASH: Final = r"write \\ for a backslash, or put the text in single quotes"
-_YAML: Final = (
-    ("tab character", _TAB),
-    ("unknown escape", _BACKSLASH),
-    ("hexdecimal", _BACKSLASH),
+"""Pairs of a pattern for the text at the error's position, and the fix."""
+_BACKSLASH_FIX: Final = r"write \\ for a backslash, or put the text in single quotes"
+_YAML_FIXES: Final = (
+    ("tab character", _TAB_FIX),
+    ("unknown escape", _BACKSLASH_FIX),
+    ("hexdecimal", _BACKSLASH_FIX),
     ("unexpected end of stream", "the quote that begins here has no end"),
     ("could not find expected ':'", "write a colon and a space after the name"),
     ("comment or line break", "put the {name} in quotes, or begin its text on the next line"),
@@ -36,24 +36,25 @@ _YAML: Final = (
     ("node content", "a value or a closing bracket is missing"),
     ("entries are not allowed", "put the {name} in quotes, or begin the list on the next line"),
 )
-"""Parts of libyaml's problems, and how to fix them."""
-_NAME: Final = re.compile(r"([\w-]+)\s*:\s")
+"""Pairs of a fragment of libyaml's error message, in libyaml's spelling, and the fix."""
+_KEY_PATTERN: Final = re.compile(r"([\w-]+)\s*:\s")
 
 
 def json_fix(error: json.JSONDecodeError) -> str:
     """Say where the text is not valid JSON, and how to fix it."""
-    fix = "write a colon after the name" if "':'" in error.msg else _json_fix(error.doc, error.pos)
+    fix = "write a colon after the name" if "':'" in error.msg else _guess_json_fix(error.doc, error.pos)
     return f"line {error.lineno}, column {error.colno}: {fix or error.msg}"
 
 
-def _json_fix(text: str, position: int) -> str:
+def _guess_json_fix(text: str, position: int) -> str:
     before, rest = text[:position].rstrip(), text[position:]
     if before.endswith(","):
         before, rest = before[:-1], "," + rest
     if not before and re.match(r"[\w-]", rest):
         return "begin with { for an object, or [ for a list"
+    # After an odd number of quotes the error is inside a string, so a line break or tab is itself the mistake.
     rest = rest if rest[:1] in ("\n", "\t") and before.count('"') % 2 else rest.lstrip()
-    for pattern, fix in _JSON:
+    for pattern, fix in _JSON_FIXES:
         if match := re.match(pattern, rest):
             return fix.format(end=match[0][-1:]) if "{end}" in fix else fix
     return ""
@@ -62,18 +63,21 @@ def _json_fix(text: str, position: int) -> str:
 def yaml_fix(error: yaml.MarkedYAMLError, text: str) -> str:
     """Say where the text is not valid YAML, and how to fix it."""
     problem, context, mark = error.problem or "", error.context or "", error.problem_mark
-    if "':'" in problem or "end of stream" in problem:  # noticed only on a later line
+    if "':'" in problem or "end of stream" in problem:  # libyaml only notices these errors on a later line.
         mark = error.context_mark or mark
     if mark is None:
         return problem or context or "it can't be read"
     lines = text.split("\n", mark.line + 1)
     line = [*lines, ""][mark.line]
-    names = _NAME.findall(line[: mark.column + 1] + " ")
+    names = _KEY_PATTERN.findall(line[: mark.column + 1] + " ")
     name = names[-1] if names else "value"
-    fix = next((fix.format(name=name) if "{name}" in fix else fix for part, fix in _YAML if part in problem), problem)
+    fix = next((fix.format(name=name) for part, fix in _YAML_FIXES if part in problem), problem)
     if "cannot start any token" in problem or "alphabetic or numeric" in problem:
         rest = line[mark.column :]
-        fix = _TAB if rest[:1] == "\t" else _FENCE if rest[:3] == "```" else f"put the {name} in quotes"
+        if rest.startswith("\t"):
+            fix = _TAB_FIX
+        else:
+            fix = _CODE_FENCE_FIX if rest.startswith("```") else f"put the {name} in quotes"
     elif "mapping values are not allowed" in problem:
         above = lines[mark.line - 1] if mark.line else ""
         fix = "put the value in quotes if it contains ': ', or correct the indentation"

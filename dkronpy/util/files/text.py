@@ -1,4 +1,4 @@
-"""Text files and their changes."""
+"""Reads users' text files in the usual encodings, and detects when a file has changed."""
 
 from __future__ import annotations
 
@@ -7,15 +7,12 @@ import os
 from pathlib import Path
 from typing import BinaryIO, Final
 
-# ---- Reads text files as people, Windows and spreadsheets save them.
-
 STANDARD_INPUT: Final = "standard input"
-"""What messages call it."""
+"""The file name that messages use for standard input."""
 MAX_SIZE: Final = 64 << 20
-"""The largest file, in bytes."""
-_MARKS: Final = (
+_BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32"),  # begins like UTF-16
+    (codecs.BOM_UTF32_LE, "utf-32"),  # This must come first, because it begins with the mark of UTF-16.
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
@@ -34,11 +31,11 @@ def read_text(path: Path) -> str:
 
 
 def read_bytes(file: BinaryIO, most: int = MAX_SIZE) -> bytes:
-    """Return the rest of a file. Raises FormatError if it has more than `most` bytes."""
+    """Return the rest of a file. Raises FormatError if it has more than `max_bytes`."""
     data = file.read(most + 1)
     if len(data) > most:
-        shown = f"{most >> 20} MB" if most >= 1 << 20 else f"{most} bytes"
-        raise FormatError(f"is larger than {shown}, the maximum")
+        limit = f"{most >> 20} MB" if most >= 1 << 20 else f"{most} bytes"
+        raise FormatError(f"is larger than {limit}, the maximum")
     return data
 
 
@@ -46,7 +43,7 @@ def decoded(data: bytes) -> str:
     """Return the text of a file, with `\\n` as its line ends. It is UTF-8 unless a byte-order mark says otherwise.
 
     Raises FormatError."""
-    mark, encoding = next(((mark, name) for mark, name in _MARKS if data.startswith(mark)), (b"", "utf-8"))
+    mark, encoding = next(((mark, name) for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), (b"", "utf-8"))
     try:
         text = data[len(mark) :].decode() if encoding == "utf-8" else data.decode(encoding)
     except UnicodeDecodeError as error:
@@ -60,14 +57,11 @@ def decoded(data: bytes) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-# ---- Notices that a file has changed.
-
 Version = tuple[int, int, int] | None
 
 
 def version_of(file: str | os.PathLike[str]) -> Version:
-    """Return what changes when the file is replaced or written to; None if there is no such file or it is out of
-    reach."""
+    """Return a value that changes when the file is replaced or written to, or None if the file is not accessible."""
     try:
         status = os.stat(file)
     except OSError:

@@ -7,8 +7,8 @@ from ipaddress import IPv6Address
 
 def join_host_port(host: str, port: int | str | None) -> str:
     """Return `host:port` or `[IPv6]:port`, as URLs have them. Without a port, return only the first part."""
-    written = f"[{host}]" if ":" in host and not host.startswith("[") else host
-    return written if port is None else f"{written}:{port}"
+    bracketed = f"[{host}]" if ":" in host and not host.startswith("[") else host
+    return bracketed if port is None else f"{bracketed}:{port}"
 
 
 def split_host_port(text: str, default_port: int | None = None) -> tuple[str, int]:

@@ -17,20 +17,21 @@ from dkronpy.util.tls.outgoing import reason
 
 
 class BadProxy(aiohttp.ClientError):
-    """The environment names a proxy that can't be used. The text lacks the setting, which may have a password."""
+    """The environment names an unusable proxy. The message omits its URL, which may contain a password."""
 
 
 PROXY_ERRORS: Final = (BadProxy, aiohttp.ClientProxyConnectionError, aiohttp.ClientHttpProxyError)
 
 
 async def by_proxy(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
-    """A middleware for aiohttp, which calls it for each redirect too. Raises BadProxy."""
+    """Route a request through its proxy. aiohttp also calls this for each redirect. Raises InvalidProxyError."""
     if (proxy := proxy_for(request.url, os.environ)) is not None:
-        for_tunnel: dict[str, str] = {}
+        tunnel_headers: dict[str, str] = {}
         if proxy.user:
             login = aiohttp.encode_basic_auth(proxy.user, proxy.password or "", encoding="utf-8")
-            (for_tunnel if request.is_ssl() else request.headers).setdefault("Proxy-Authorization", login)
-        request.update_proxy(proxy.origin(), None, for_tunnel)
+            # With TLS, the login belongs in the CONNECT request. In the request itself, the target server would get it.
+            (tunnel_headers if request.is_ssl() else request.headers).setdefault("Proxy-Authorization", login)
+        request.update_proxy(proxy.origin(), None, tunnel_headers)
     return await send(request)
 
 
@@ -53,18 +54,18 @@ def proxy_problem(error: BaseException) -> str:
 
 
 def proxy_for(url: URL, environment: Mapping[str, str]) -> URL | None:
-    """Return the proxy, or None to connect directly. Raises BadProxy."""
+    """Return the proxy, or None to connect directly. Raises InvalidProxyError."""
 
     def setting(name: str) -> str:
         return environment.get(name, environment.get(name.upper(), "")).strip()
 
     name, host = f"{url.scheme}_proxy", (url.raw_host or "").rstrip(".")
-    written, exceptions = setting(name), setting("no_proxy").lower().replace(",", " ").split()
-    if not written or _is_local(host) or any(_covers(entry, host, url.port or 0) for entry in exceptions):
+    proxy_url, exceptions = setting(name), setting("no_proxy").lower().replace(",", " ").split()
+    if not proxy_url or _is_local(host) or any(_matches_no_proxy(entry, host, url.port or 0) for entry in exceptions):
         return None
     advice = f"{name} is not the URL of an HTTP proxy: write http://HOST:PORT"
     try:
-        proxy = URL(written if "://" in written else f"http://{written}")
+        proxy = URL(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
     except ValueError:
         raise BadProxy(advice) from None
     if proxy.scheme not in ("http", "https") or not proxy.raw_host:
@@ -73,7 +74,7 @@ def proxy_for(url: URL, environment: Mapping[str, str]) -> URL | None:
 
 
 def _is_local(host: str) -> bool:
-    """Whether a proxy would take the host for another machine."""
+    """Return whether the host is local to this machine or its link, so that a proxy would reach the wrong machine."""
     try:
         address = ip_address(host)
     except ValueError:
@@ -81,19 +82,19 @@ def _is_local(host: str) -> bool:
     return address.is_loopback or address.is_link_local or address.is_unspecified
 
 
-def _covers(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of `no_proxy` means this host. It is `*`, a network, or a domain or an address with an optional
-    port."""
-    if entry == "*" or _in_network(host, entry):
+def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
+    """Return whether an entry of `no_proxy` matches. An entry is `*`, a network, or a domain or an address with an
+    optional port."""
+    if entry == "*" or _is_in_network(host, entry):
         return True
     try:
-        name, its_port = split_host_port(entry, port)
+        name, entry_port = split_host_port(entry, port)
     except ValueError:
         return False
-    return its_port == port and (_in_network(host, name) or f".{host}".endswith(f".{name.strip('*.')}"))
+    return entry_port == port and (_is_in_network(host, name) or f".{host}".endswith(f".{name.strip('*.')}"))
 
 
-def _in_network(host: str, network: str) -> bool:
+def _is_in_network(host: str, network: str) -> bool:
     try:
         return ip_address(host) in ip_network(network, strict=False)
     except ValueError:

@@ -10,22 +10,21 @@ import aiohttp
 from yarl import URL
 
 LONGEST_HEADER: Final = 1 << 16
-"""Bytes, in requests and answers. Proxies that sign people in send large cookies and long lists of groups."""
+"""The limit for requests and responses. Authenticating proxies send large cookies and long lists of groups."""
 
-_LONE_PERCENT: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
+_LONE_PERCENT_PATTERN: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
 def as_written(url: str) -> URL:
-    """Only escape what a URL can't contain. aiohttp would also undo escapes such as `%2F`, which breaks signatures.
-
-    Raises ValueError."""
+    """Return the URL with only its illegal characters escaped. aiohttp would also undo escapes such as `%2F`, which
+    breaks signed URLs. Raises ValueError."""
     parts = urlsplit(url)
     server = URL(f"{parts.scheme}://{parts.netloc}")
-    target = _LONE_PERCENT.sub("%25", f"{parts.path}?{parts.query}" if parts.query else parts.path)
+    target = _LONE_PERCENT_PATTERN.sub("%25", f"{parts.path}?{parts.query}" if parts.query else parts.path)
     return URL(str(server) + quote(target, safe="%/?:@!$&'()*+,;=", errors="surrogateescape"), encoded=True)
 
 
 async def escaping(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
-    """A middleware for sessions without `requote_redirect_url`: treats the URLs of redirects in the same way."""
+    """Apply `verbatim_url` to each request, including redirects. The session must turn off `requote_redirect_url`."""
     request.url = as_written(str(request.url))
     return await send(request)

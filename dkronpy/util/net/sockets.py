@@ -1,4 +1,4 @@
-"""Sockets for both IP versions."""
+"""Binds and probes sockets, for both IPv4 and IPv6."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 ALL_IPV4: Final = "0.0.0.0"
 EVERYWHERE: Final = "::"
 """All interfaces, by IPv6 and by IPv4."""
-_CONNECT_SECONDS: Final = 5.0
+_CONNECT_TIMEOUT_SECONDS: Final = 5.0
 
 
 def family(host: str) -> socket.AddressFamily:
@@ -20,28 +20,28 @@ def family(host: str) -> socket.AddressFamily:
 
 def first_address(host: str, port: int, kind: socket.SocketKind) -> tuple[socket.AddressFamily, Any]:
     """Return a host's address for a socket, and its family. Of a name's addresses, prefer IPv4. Raises OSError."""
-    version, *_, address = min(socket.getaddrinfo(host, port, type=kind), key=lambda entry: entry[0])
-    return version, address
+    ip_family, *_, address = min(socket.getaddrinfo(host, port, type=kind), key=lambda entry: entry[0])
+    return ip_family, address
 
 
 def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
-    """Return a socket that is bound there. Raises OSError."""
-    version, address = first_address(host, port, kind)
-    made = socket.socket(version, kind)
+    """Return a socket that is bound to the host and port. Raises OSError."""
+    ip_family, address = first_address(host, port, kind)
+    sock = socket.socket(ip_family, kind)
     try:
         if kind == socket.SOCK_STREAM:
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if host == EVERYWHERE:
-            made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-        made.bind(address)
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        sock.bind(address)
     except OSError:
-        made.close()
+        sock.close()
         raise
-    return made
+    return sock
 
 
-async def why_unreachable(url: str, seconds: float = _CONNECT_SECONDS) -> str | None:
-    """Return why nothing takes connections at this URL within `seconds`, or None."""
+async def why_unreachable(url: str, seconds: float = _CONNECT_TIMEOUT_SECONDS) -> str | None:
+    """Try to connect to the URL's host and port. Return why that failed, or None if it worked."""
     address = urlsplit(url)
     try:
         async with asyncio.timeout(seconds):

@@ -1,1 +1,1 @@
-"""What all TLS has in common: reading and checking certificate files, and taking renewed ones without a restart."""
+"""The shared TLS code, which reads and checks certificate files, and loads renewed ones without a restart."""

@@ -1,4 +1,4 @@
-"""TLS of gRPC's library."""
+"""Builds the TLS credentials of gRPC clients, which can't use an `ssl.SSLContext`."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context
 
 
 def channel_credentials(peer: str, files: TlsFiles) -> grpc.ChannelCredentials:
-    """Return credentials for TLS with `peer` from the files as they are now. Raises UnusableFile."""
-    client_context(peer, files)  # checks the files: grpc would not say what is wrong with them
-    trusted = files.ca or ssl.get_default_verify_paths().cafile  # or grpc uses its own authorities
+    """Return credentials for TLS with `peer` from the files as they are now. Raises UnusableTlsFileError."""
+    client_context(peer, files)  # This only checks the files: grpc would not say what is wrong with them.
+    trusted = files.ca or ssl.get_default_verify_paths().cafile  # grpc would default to its own bundled CAs.
     try:
         ca, cert, key = (None if file is None else Path(file).read_bytes() for file in (trusted, files.cert, files.key))
     except OSError as error:

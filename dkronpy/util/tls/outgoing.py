@@ -1,4 +1,4 @@
-"""TLS with a server, whose files may be renewed on disk while this process runs."""
+"""TLS contexts for outgoing connections, including contexts that reload certificate files when they are renewed."""
 
 from __future__ import annotations
 
@@ -47,18 +47,19 @@ def default_context(
 
 @cache
 def https_context() -> ssl.SSLContext:
-    """Return what replaces aiohttp's own context, which has Python's default. It trusts the system's authorities."""
+    """Return the context to use instead of aiohttp's default, which differs between versions of Python."""
     context = default_context()
     context.set_alpn_protocols(["http/1.1"])
     return context
 
 
 def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:
-    """Return the context for TLS with `peer`. `pem` has authorities that are in no file. Raises UnusableFile."""
+    """Return a context for connections to `peer`, which is only a name for messages. `pem` has further trusted
+    authorities as text. Raises UnusableTlsFileError."""
     try:
         context = default_context(files.ca, pem=pem)
         if files.cert is not None:
-            context.load_cert_chain(files.cert, files.key, password="")  # without one, it would ask on the terminal
+            context.load_cert_chain(files.cert, files.key, password="")  # Never prompt on the terminal.
     except OSError as error:  # includes ssl.SSLError
         names = ", ".join(str(file) for file in (*files, pem and "the authorities in the job") if file)
         raise UnusableFile(f"can't use a file for TLS with {peer} ({names}): {error}") from error
@@ -66,10 +67,10 @@ def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:
 
 
 def renewed_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
-    """Return a context for TLS with `peer`. Each new connection uses the files as they are then. Raises UnusableFile
-    for one that can't be used now."""
-    context = _RenewedContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.newest = _Newest(peer, files)
+    """Return a context in which each new connection uses the current content of the files. Raises UnusableTlsFileError
+    if they can't be used now."""
+    context = _ReloadingContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.reloader = _ContextReloader(peer, files)
     return context
 
 
@@ -88,42 +89,40 @@ def reason(error: OSError) -> str:
             return error.strerror or str(error) or type(error).__name__
 
 
-class _Newest:
-    """The context made from the files as they were last usable."""
+class _ContextReloader:
+    """Holds the context for the newest usable version of the files."""
 
     def __init__(self, peer: str, files: TlsFiles) -> None:
-        """Raises UnusableFile."""
         self._peer = peer
         self._files = files
-        self._look = Glance(f"the files for TLS with {peer}", self._versions)
-        self._state = self._versions()
+        self._current_versions = Glance(f"the files for TLS with {peer}", self._file_versions)
+        self._loaded_versions = self._file_versions()
         self._context = client_context(peer, files)
-        self._complained = False
+        self._has_warned = False
 
     def context(self) -> ssl.SSLContext:
         """Read the files again if they have changed. As long as they can't be used, return the previous context."""
-        state = self._look()
-        if state != self._state:
+        versions = self._current_versions()
+        if versions != self._loaded_versions:
             try:
                 self._context = client_context(self._peer, self._files)
             except UnusableFile as error:
-                if not self._complained:
+                if not self._has_warned:
                     log.warning("%s; new connections use the previous files until this is fixed", error)
-                    self._complained = True
+                    self._has_warned = True
             else:
                 log.info("using the renewed files for TLS with %s", self._peer)
-                self._state, self._complained = state, False
+                self._loaded_versions, self._has_warned = versions, False
         return self._context
 
-    def _versions(self) -> list[Version]:
-        """Return what changes whenever a file does."""
+    def _file_versions(self) -> list[Version]:
         return [None if file is None else version_of(file) for file in self._files]
 
 
-class _RenewedContext(ssl.SSLContext):
+class _ReloadingContext(ssl.SSLContext):
     """Passes each new connection to the context that is made from the current files."""
 
-    newest: _Newest
+    reloader: _ContextReloader
 
     def wrap_bio(
         self,
@@ -133,8 +132,8 @@ class _RenewedContext(ssl.SSLContext):
         server_hostname: str | bytes | None = None,
         session: ssl.SSLSession | None = None,
     ) -> ssl.SSLObject:
-        """asyncio calls this."""
-        return self.newest.context().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
+        """Wrap a connection of asyncio, which uses memory buffers instead of a socket."""
+        return self.reloader.context().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
 
     def wrap_socket(
         self,
@@ -145,6 +144,6 @@ class _RenewedContext(ssl.SSLContext):
         server_hostname: str | bytes | None = None,
         session: ssl.SSLSession | None = None,
     ) -> ssl.SSLSocket:
-        return self.newest.context().wrap_socket(
+        return self.reloader.context().wrap_socket(
             sock, server_side, do_handshake_on_connect, suppress_ragged_eofs, server_hostname, session
         )

@@ -24,21 +24,21 @@ class PemFile(NamedTuple):
         return f"{self.setting} {self.path}"
 
     def read(self) -> bytes:
-        """Raises BadCertificate."""
+        """Return the file's content. Raises BadCertificateError."""
         try:
             return self.path.read_bytes()
         except OSError as error:
             raise BadCertificate(f"{self} can't be read: {error.strerror}") from error
 
     def certificates(self) -> list[x509.Certificate]:
-        """Return the certificates in the file, at least one. Raises BadCertificate."""
+        """Return the certificates in the file, at least one. Raises BadCertificateError."""
         try:
             return x509.load_pem_x509_certificates(self.read())
         except ValueError as error:
             raise BadCertificate(f"{self} holds no certificate in PEM") from error
 
     def check_key_of(self, file: PemFile, certificate: x509.Certificate) -> None:
-        """Raise BadCertificate unless this file holds the key of the `certificate` in the other `file`."""
+        """Raise BadCertificateError unless this file holds the key of the `certificate` in the other `file`."""
         try:
             key = load_pem_private_key(self.read(), None)
         except TypeError as error:
@@ -49,17 +49,16 @@ class PemFile(NamedTuple):
             raise BadCertificate(f"{self} is not the key of {file}")
 
 
-def check_dates(what: str, certificate: x509.Certificate) -> None:
-    """Raise BadCertificate unless the certificate is valid now."""
+def check_dates(label: str, certificate: x509.Certificate) -> None:
+    """Raise BadCertificateError unless the certificate is valid now."""
     begins, ends, now = certificate.not_valid_before_utc, certificate.not_valid_after_utc, datetime.now(UTC)
     if now > ends:
-        raise BadCertificate(f"{what} expired on {day(ends)}: renew it")
+        raise BadCertificate(f"{label} expired on {day(ends)}: renew it")
     if now < begins:
         raise BadCertificate(
-            f"{what} is not valid before {day(begins)}, and it is {day(now)} on this node: wait, or correct the clock"
+            f"{label} is not valid before {day(begins)}, and it is {day(now)} on this node: wait, or correct the clock"
         )
 
 
 def day(moment: datetime) -> str:
-    """Format a time for messages."""
     return f"{moment:%Y-%m-%d %H:%M} UTC"

@@ -1,4 +1,4 @@
-"""A port with TLS, and the renewal of its certificate."""
+"""A listening port that serves both TLS and plain HTTP, and the reloading of its certificates while the node runs."""
 
 from __future__ import annotations
 
@@ -14,24 +14,25 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from aiohttp import web
 
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.threads import Threads
 from dkronpy.util.tls.pem import BadCertificate, day
 
 log = logging.getLogger(__name__)
 
-# ---- A port with TLS. It accepts plain HTTP, too: the first byte of a connection tells which. Its guard decides what
-# callers without TLS or without a certificate get.
+# ---- The port. The first byte of a connection shows whether it uses TLS. A guard decides what callers without TLS or
+# without a certificate get.
 
 HANDSHAKE = b"\x16"
 """The first byte of TLS: the type of a handshake record (RFC 8446, 5.1)."""
 PATIENCE = 10.0
-"""Seconds that a client has to send the first byte and complete the handshake."""
+"""The time that a client has to send the first byte and complete the handshake."""
 PAUSE = 1.0
-"""Seconds until connections are accepted again after an error, mostly too many open files."""
+"""How long to stop accepting after an error, which is mostly that too many files are open."""
 
 
 class Guard(Protocol):
-    """The certificates of a port, and whom it admits."""
+    """Provides a port's TLS context, and decides which callers are admitted."""
 
     @property
     def accepting(self) -> ssl.SSLContext:
@@ -44,7 +45,7 @@ class Guard(Protocol):
 
 
 def protect(app: web.Application, guard: Guard) -> None:
-    """Make an application answer only whom the guard admits. Call this before it is served."""
+    """Make an application serve only the callers that the guard admits. Call this before the application starts."""
 
     @web.middleware
     async def admit(
@@ -57,27 +58,27 @@ def protect(app: web.Application, guard: Guard) -> None:
 
 
 class Port:
-    """Accepts connections on a listening socket. `serve` makes the protocol of each."""
+    """Accepts connections on a listening socket. `serve` creates the protocol for each connection."""
 
     def __init__(self, listener: socket.socket, serve: Callable[[], asyncio.Protocol], guard: Guard) -> None:
         self._listener = listener
         self._serve = serve
         self._guard = guard
         self._loop = asyncio.get_running_loop()
-        self._starting: set[asyncio.Task[None]] = set()
-        self._again: asyncio.TimerHandle | None = None
+        self._handshakes: set[asyncio.Task[None]] = set()
+        self._resume_timer: asyncio.TimerHandle | None = None
         listener.setblocking(False)
         self._listen()
 
     async def close(self) -> None:
         """Accept no more connections. Open ones continue."""
-        if self._again is not None:
-            self._again.cancel()
+        if self._resume_timer is not None:
+            self._resume_timer.cancel()
         self._loop.remove_reader(self._listener)
         self._listener.close()
-        for task in self._starting:
+        for task in self._handshakes:
             task.cancel()
-        await asyncio.gather(*self._starting, return_exceptions=True)
+        await asyncio.gather(*self._handshakes, return_exceptions=True)
 
     def _listen(self) -> None:
         self._loop.add_reader(self._listener, self._accept)
@@ -89,17 +90,18 @@ class Port:
             return
         except OSError as error:
             log.error("can't accept connections on port %d: %s", self._listener.getsockname()[1], error.strerror)
+            # The listener stays readable, so retrying at once would spin.
             self._loop.remove_reader(self._listener)
-            self._again = self._loop.call_later(PAUSE, self._listen)
+            self._resume_timer = self._loop.call_later(PAUSE, self._listen)
             return
-        task = self._loop.create_task(self._begin(connection))
-        self._starting.add(task)
-        task.add_done_callback(self._starting.discard)
+        task = self._loop.create_task(self._start_connection(connection))
+        self._handshakes.add(task)
+        task.add_done_callback(self._handshakes.discard)
 
-    async def _begin(self, connection: socket.socket) -> None:
+    async def _start_connection(self, connection: socket.socket) -> None:
         connection.setblocking(False)
-        with ExitStack() as unserved:
-            unserved.callback(connection.close)
+        with ExitStack() as cleanup:
+            cleanup.callback(connection.close)
             try:
                 async with asyncio.timeout(PATIENCE):
                     secure = await self._first_byte(connection) == HANDSHAKE
@@ -108,7 +110,7 @@ class Port:
             except OSError as error:
                 log.debug("did not serve a client: %s", error)
             else:
-                unserved.pop_all()
+                cleanup.pop_all()
 
     async def _first_byte(self, connection: socket.socket) -> bytes:
         readable = asyncio.Event()
@@ -123,15 +125,13 @@ class Port:
 # ---- Certificates whose files are renewed while the node runs.
 
 INTERVAL = 5.0
-"""Seconds between two checks of the files."""
 EARLY = timedelta(days=14)
 """How long before a certificate expires the warnings begin."""
 REMIND = 86400.0
-"""Seconds until the same warning is logged again."""
 
 
 class Expiry(NamedTuple):
-    """When a certificate expires. `role` names it in metrics, `what` in messages."""
+    """When a certificate expires. `role` names it in metrics, `description` in messages."""
 
     role: str
     what: str
@@ -139,34 +139,35 @@ class Expiry(NamedTuple):
 
 
 class Credentials(Protocol):
-    """What was made from valid files."""
+    """The result of loading valid certificate files, such as a set of TLS contexts."""
 
     @property
     def expiries(self) -> Sequence[Expiry]: ...
 
 
-_Held = TypeVar("_Held", bound=Credentials)
+_CertificatesT = TypeVar("_CertificatesT", bound=Credentials)
 
 
-class Renewed(Generic[_Held]):
-    """Holds what `check` makes from the newest valid files, and knows when that expires. `kind` names the certificate
-    in messages. `read` returns the files' content, and both raise BadCertificate."""
+class Renewed(Generic[_CertificatesT]):
+    """Holds the newest valid certificates, and reports when they expire. `kind` names them in messages.
+
+    `read` returns the files' content, to detect changes. `check` validates and loads the files. Both may raise
+    BadCertificateError, which the constructor passes on."""
 
     def __init__(
         self,
         kind: str,
         read: Callable[[], object],
-        check: Callable[[], _Held],
+        check: Callable[[], _CertificatesT],
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
-        """Raises BadCertificate."""
         self._kind = kind
         self._read = read
         self._check = check
         self._now = now
-        self._seen = read()
+        self._last_content = read()
         self._held = check()
-        self._invalid: str | None = None
+        self._load_error: str | None = None
         """Why the current files are not in use."""
         self._logged: list[str] = []
         self._logged_at = 0.0
@@ -176,50 +177,54 @@ class Renewed(Generic[_Held]):
         return {expiry.role: (expiry.at - self._now()).total_seconds() for expiry in self._held.expiries}
 
     def faults(self) -> list[str]:
-        """Return what is wrong now."""
+        """Return a message for each certificate that has expired."""
         return self._expired()
 
     def warnings(self) -> list[str]:
-        """Return the problems that will become faults soon or at the next start, and what is left to do."""
+        """Return the problems that will soon become faults. Subclasses may add their own."""
         return self.expiring()
 
     def expiring(self) -> list[str]:
-        """Return the problems that will become faults soon, or at the next start."""
+        """Return warnings about certificates that expire soon, and about invalid files that would fail a restart."""
         now = self._now()
         expiring = [
-            f"{what} expires on {day(end)}: renew it" for _, what, end in self._held.expiries if now < end < now + EARLY
+            f"{name} expires on {day(end)}: renew it" for _, name, end in self._held.expiries if now < end < now + EARLY
         ]
-        if self._invalid is not None:
-            expiring.append(f"the new {self._kind} certificate is invalid, the old one stays in use: {self._invalid}")
+        if self._load_error is not None:
+            expiring.append(
+                f"the new {self._kind} certificate is invalid, the old one stays in use: {self._load_error}"
+            )
         return expiring
 
     def _expired(self) -> list[str]:
-        return [f"{what} expired on {day(end)}: renew it" for _, what, end in self._held.expiries if end <= self._now()]
+        return [f"{name} expired on {day(end)}: renew it" for _, name, end in self._held.expiries if end <= self._now()]
 
     async def watch(self) -> None:
         """Use new files, and warn before certificates expire, until cancelled."""
         files = Threads(f"the files of the {self._kind} certificate")
-        while True:
+
+        async def reload_and_log() -> None:
             await files.run(self.reload)
             self.remind()
-            await asyncio.sleep(INTERVAL)
+
+        await run_periodically(reload_and_log, INTERVAL)
 
     def reload(self) -> None:
         """Use the files for new connections if they have changed and are valid. Until then, the old ones stay in
         use."""
         try:
-            seen = self._read()
+            content = self._read()
         except BadCertificate as error:
-            seen = str(error)
-        if seen == self._seen:
+            content = str(error)
+        if content == self._last_content:
             return
-        self._seen = seen
+        self._last_content = content
         try:
             self._held = self._check()
         except BadCertificate as error:
-            self._invalid = str(error)
+            self._load_error = str(error)
         else:
-            self._invalid = None
+            self._load_error = None
             log.info("the new %s certificate is in use; it expires on %s", self._kind, day(self._held.expiries[0].at))
 
     def remind(self) -> None:

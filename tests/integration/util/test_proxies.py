@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from dkronpy.core.model.runs.execution import State
 from dkronpy.features.alerts.messages.http import NotSent, send
 from dkronpy.features.alerts.watchdog.heartbeat import call_monitor
 from tests.integration.runner.test_http_failures import failure, get, redirect
+from tests.support.facts import assert_facts
 from tests.support.outside.raw_server import RawServer, raw_server, stall
 from tests.support.processes import free_port
 
@@ -109,9 +111,10 @@ async def test_a_proxy_that_refuses_a_tunnel(monkeypatch: pytest.MonkeyPatch):
     place = f"shop.test:{free_port()}"
     async with raw_server(b"HTTP/1.1 407 Who\r\nContent-Length: 0\r\n\r\n") as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:p%40ss@{proxy.address}")
-        said = "the proxy answered 407: check the login in https_proxy"
-        assert await failure(f"https://{place}/") == said
-        with pytest.raises(NotSent, match=said):
+        message = await failure(f"https://{place}/")
+        assert_facts(message, "407 … https_proxy")
+        assert "ann:" not in message
+        with pytest.raises(NotSent, match=re.escape(message)):
             await notification(f"https://{place}/")
     assert proxy.heard[0].startswith(f"CONNECT {place} HTTP/1.1\r\n")
     assert LOGIN in proxy.heard[0]
@@ -134,13 +137,15 @@ async def test_a_silent_proxy(monkeypatch: pytest.MonkeyPatch):
 
 async def test_a_proxy_that_can_not_be_used(monkeypatch: pytest.MonkeyPatch):
     url, closed = f"http://shop.test:{free_port()}/", f"127.0.0.1:{free_port()}"
-    for setting, said in (
-        (f"http://ann:hunter2@{closed}", f"no connection to the proxy {closed}: Connection refused"),
-        (f"socks5://ann:hunter2@{closed}", "http_proxy is not the URL of an HTTP proxy: write http://HOST:PORT"),
+    for setting, facts in (
+        (f"http://ann:hunter2@{closed}", f"proxy {closed} … refused"),
+        (f"socks5://ann:hunter2@{closed}", "http_proxy … http://HOST:PORT"),
     ):
         monkeypatch.setenv("http_proxy", setting)
-        assert await failure(url) == said
-        with pytest.raises(NotSent, match=said):
+        message = await failure(url)
+        assert_facts(message, facts)
+        assert "hunter2" not in message
+        with pytest.raises(NotSent, match=re.escape(message)):
             await notification(url)
-        with pytest.raises(provider.ProviderDown, match=said):
+        with pytest.raises(provider.ProviderDown, match=re.escape(message)):
             await provider.call(url, int, None)

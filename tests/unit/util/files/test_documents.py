@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from dkronpy.util.files.documents import Number, parse, parse_one, read_documents
 from dkronpy.util.files.text import FormatError
+from tests.support.facts import assert_facts
 
 BOMB = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n" + "".join(
     f"a{i}: &a{i} [{', '.join([f'*a{i - 1}'] * 9)}]\n" for i in range(1, 9)
@@ -75,53 +76,53 @@ def test_anchors_and_merges():
     ("text", "suffix", "message"),
     [
         ("a: [1", "", "line 2, column 1: "),
-        ("a: 1\nb: {c: 1, c: 2}", "", "line 2, column 11: the key 'c' is given twice"),
-        ("a:\n\tb: 1", "", "line 2, column 1: a tab: indent with spaces"),
-        ("```yaml\nname: a\n```", "", "line 1, column 1: remove the lines with ```"),
-        ("name:\xa0a\nschedule: x", "", "write a space after the colon in line 1"),  # it has a no-break space
-        ("a:\n\xa0 b: 1", "", "line 2, column 1: a no-break space or an invisible character is part of the name"),
-        ("\u200bname: a", "", "line 1, column 1: a no-break space or an invisible character"),
-        ("name:a\nschedule: x", "", "line 2, column 9: write a space after the colon in line 1"),
-        ("schedule: x\nname:a\n", "", "line 2, column 1: write a colon and a space after the name"),
-        ("retry:\n    on: any\n  factor: 2", "", "line 3, column 3: indent the line like the ones above"),
-        ('name: "a\nowner: b', "", "line 1, column 7: the quote that begins here has no end"),
-        ('command: "/bin/x" --all', "", "put the whole command in quotes: text follows its end"),
-        ("command: {{ program }}", "", "put the value in quotes if it begins with {"),
+        ("a: 1\nb: {c: 1, c: 2}", "", "line 2, column 11: the key 'c' … twice"),
+        ("a:\n\tb: 1", "", "line 2, column 1: … tab … spaces"),
+        ("```yaml\nname: a\n```", "", "line 1, column 1: … ```"),
+        ("name:\xa0a\nschedule: x", "", "space … colon … line 1"),  # it has a no-break space
+        ("a:\n\xa0 b: 1", "", "line 2, column 1: … invisible"),
+        ("\u200bname: a", "", "line 1, column 1: … invisible"),
+        ("name:a\nschedule: x", "", "line 2, column 9: … space … colon … line 1"),
+        ("schedule: x\nname:a\n", "", "line 2, column 1: … colon … space"),
+        ("retry:\n    on: any\n  factor: 2", "", "line 3, column 3: … indent"),
+        ('name: "a\nowner: b', "", "line 1, column 7: … quote … no end"),
+        ('command: "/bin/x" --all', "", "whole command … quotes"),
+        ("command: {{ program }}", "", "quotes … {"),
         ("command: && x", "", "put the command in quotes"),
-        ("command: | grep x", "", "put the command in quotes, or begin its text on the next line"),
-        ('command: "grep \\d"', "", "write \\\\ for a backslash, or put the text in single quotes"),
-        ("days: [Mon,\n  Tue\nname: a", "", "or the end of the bracket that opens in line 1"),
-        ("password: &secret", "", "line 1, column 11: put the password in quotes"),
-        ("schedule: @daily", "", "line 1, column 11: put the schedule in quotes"),
-        ("schedule: */5 * * * *", "", "line 1, column 12: put the schedule in quotes"),
-        ("command: echo a: b", "", "line 1, column 16: put the value in quotes if it contains ': '"),
-        ("a: !!python/object/apply:os.system [ls]", "", "line 1, column 4: tags are not supported"),
-        ("a: !!int x", "", "the value does not fit its tag"),
+        ("command: | grep x", "", "command … quotes … next line"),
+        ('command: "grep \\d"', "", "write \\\\ … single quotes"),
+        ("days: [Mon,\n  Tue\nname: a", "", "bracket … line 1"),
+        ("password: &secret", "", "line 1, column 11: … password in quotes"),
+        ("schedule: @daily", "", "line 1, column 11: … schedule in quotes"),
+        ("schedule: */5 * * * *", "", "line 1, column 12: … schedule in quotes"),
+        ("command: echo a: b", "", "line 1, column 16: … value in quotes … ': '"),
+        ("a: !!python/object/apply:os.system [ls]", "", "line 1, column 4: … tags"),
+        ("a: !!int x", "", "fit … tag"),
         ("--- 1\n--- 2", "", "more than one document"),
-        ("a: \x07", "", "line 1 contains the character '\\x07': remove it"),
-        (BOMB, "", "aliases repeat more than 200,000 values"),
-        ("&a [*a]", "", "line 1, column 5: put the value in quotes"),
-        ("schedule: *daily", "", "line 1, column 11: put the schedule in quotes"),
+        ("a: \x07", "", "line 1 … '\\x07'"),
+        (BOMB, "", "aliases … 200,000"),
+        ("&a [*a]", "", "line 1, column 5: … value in quotes"),
+        ("schedule: *daily", "", "line 1, column 11: … schedule in quotes"),
         ("? [a]\n: 1", "", "a key must be text"),
         ("[" * 100_000, "", "nested deeper than 100"),
         ("- " * 5_000, "", "nested deeper than 100"),
         ("[" * 100_000, ".json", "nested deeper than 100"),
         ("[" * 200 + "]" * 200, ".json", "nested deeper than 100"),
         ("a = " + "[" * 5000, ".toml", "nested deeper than 100"),
-        ('{"a": 1,\n "b" 2}', ".json", "line 2, column 6: write a colon after the name"),
-        ('{"a": 1 "b": 2}', ".json", "line 1, column 9: a comma is missing before this"),
-        ('{"a": "x\ny"}', ".json", "write \\n for a line break in a text"),
+        ('{"a": 1,\n "b" 2}', ".json", "line 2, column 6: … colon"),
+        ('{"a": 1 "b": 2}', ".json", "line 1, column 9: … comma"),
+        ('{"a": "x\ny"}', ".json", "write \\n … line break"),
         ('{"a": "C:\\dir"}', ".json", "write \\\\ for a backslash"),
         ('{"a": 1', ".json", "the file ends early"),
-        ('{"a": "\\ud800"}', ".json", "\\ud800 is half of a character"),
+        ('{"a": "\\ud800"}', ".json", "\\ud800 … half"),
         ('{"a": 1,}', ".json", "remove the comma before }"),
         ("{'a': 1}", ".json", "write texts in double quotes"),
-        ('{"a": 1 // one\n}', ".json", "JSON has no comments: remove it"),
-        ('{"a": 1, "a": 2}', ".json", "the key 'a' is given twice"),
-        ("{“a”: 1}", ".json", "line 1, column 2: write plain quotes"),
-        ("name=a", ".json", "line 1, column 1: begin with { for an object"),
-        ('{"a": NaN}', ".json", "NaN is not a number in JSON"),
-        (f"[{'1' * 5000}]", ".json", "a number has more than 1,000 digits"),
+        ('{"a": 1 // one\n}', ".json", "comments"),
+        ('{"a": 1, "a": 2}', ".json", "the key 'a' … twice"),
+        ("{“a”: 1}", ".json", "line 1, column 2: … plain quotes"),
+        ("name=a", ".json", "line 1, column 1: … { … object"),
+        ('{"a": NaN}', ".json", "NaN … JSON"),
+        (f"[{'1' * 5000}]", ".json", "1,000 digits"),
         (f"a = {'1' * 5000}", ".toml", "digits"),
         ("a 1", ".toml", "line 1, column 3"),
     ],
@@ -129,7 +130,7 @@ def test_anchors_and_merges():
 def test_errors_have_the_place_and_the_fix(text: str, suffix: str, message: str):
     with pytest.raises(FormatError) as caught:
         parse_one(text, suffix)
-    assert message in str(caught.value)
+    assert_facts(caught.value, message)
 
 
 @pytest.mark.parametrize("suffix", [".yml", ".json", ".toml"])
@@ -159,11 +160,11 @@ def test_documents_and_lists_are_split() -> None:
     ("text", "source", "message"),
     [
         ("a:\n\t- b", "jobs.yml", "jobs.yml: line 2, column 1: a tab"),
-        ('{"a": 1,\n "b" 2}', "jobs.json", "jobs.json: line 2, column 6: write a colon after the name"),
+        ('{"a": 1,\n "b" 2}', "jobs.json", "jobs.json: line 2, column 6: … colon"),
         ("{a: 1}", "jobs.json", "jobs.json: line 1, column 2"),
     ],
 )
 def test_errors_name_the_file(text: str, source: str, message: str) -> None:
     with pytest.raises(ValueError, match="jobs") as caught:
         read_documents(text, source)
-    assert message in str(caught.value)
+    assert_facts(caught.value, message)

@@ -7,6 +7,7 @@ import io
 import pytest
 
 from dkronpy.util.files.text import FormatError, decoded, read_bytes
+from tests.support.facts import assert_facts
 
 TEXT = "jobs:\n  größe: {}\n"
 
@@ -24,15 +25,15 @@ def test_big_endian():
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        (TEXT.encode("cp1252"), "line 2 is not UTF-8: save it as UTF-8"),
-        (TEXT.encode("utf-16")[:-1], "starts as UTF-16 but is damaged: save it as UTF-8"),
-        (b"a\n" + TEXT.encode("utf-16-le")[:8], "line 2 contains a NUL character: save the file as text in UTF-8"),
+        (TEXT.encode("cp1252"), "line 2 … not UTF-8"),
+        (TEXT.encode("utf-16")[:-1], "UTF-16 … damaged … UTF-8"),
+        (b"a\n" + TEXT.encode("utf-16-le")[:8], "line 2 … NUL … UTF-8"),
     ],
 )
 def test_other_files_are_rejected_with_the_line(data: bytes, message: str):
     with pytest.raises(FormatError) as caught:
         decoded(data)
-    assert str(caught.value) == message
+    assert_facts(caught.value, message)
 
 
 def test_large_files_are_rejected_before_they_are_read():

@@ -46,5 +46,5 @@ def test_exceptions(host, no_proxy, direct):
 
 @pytest.mark.parametrize("setting", ["socks5://p", "http://", "p:port", "http://[p"])
 def test_what_is_no_proxy(setting):
-    with pytest.raises(BadProxy, match=r"^http_proxy is not the URL of an HTTP proxy"):
+    with pytest.raises(BadProxy, match=r"^http_proxy .*http://HOST:PORT"):
         proxy_for(URL("http://shop/"), {"http_proxy": setting})

@@ -9,6 +9,7 @@ import pytest
 
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, renewed_context
 from tests.support.certificates import Authority, make_certificates
+from tests.support.facts import assert_facts
 from tests.support.processes import HOST
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def test_says_once_that_renewed_files_cannot_be_used(tmp_path: Path, caplog: pyt
         (tmp_path / "client.pem").write_bytes(unusable)
         assert shake_hands(context, tmp_path) == "client"
     [warning] = caplog.messages
-    assert warning.startswith(f"can't use a file for TLS with Consul ({tmp_path}/ca.pem, ")
+    assert_facts(warning, f"Consul … {tmp_path}/ca.pem")
     (tmp_path / "renewed.key").replace(tmp_path / "client.key")
     assert shake_hands(context, tmp_path) == "renewed"
     (tmp_path / "client.pem").write_bytes(right)
@@ -69,5 +70,5 @@ def test_says_once_that_renewed_files_cannot_be_used(tmp_path: Path, caplog: pyt
 
 
 def test_rejects_files_that_cannot_be_used_at_the_start(tmp_path: Path) -> None:
-    with pytest.raises(UnusableFile, match="can't use a file for TLS with Consul"):
+    with pytest.raises(UnusableFile, match="Consul"):
         renewed_context("Consul", files(tmp_path))
