@@ -1,4 +1,4 @@
-"""What the leader remembers so that people get few messages: who knows what, and what is usual. Times in ns."""
+"""The parts of a job's state that the alerts use to avoid repeated messages and to notice that a job gets slower."""
 
 from __future__ import annotations
 
@@ -7,45 +7,48 @@ from typing import TypeAlias
 import msgspec
 
 from dkronpy.core.model.outage import Occasion, Trend
+from dkronpy.core.values.units import TimeNs
 
 Receiver: TypeAlias = tuple[str, str]
-"""A channel, and the mail address if the channel is `owner`."""
+"""A channel's name, and the mail address if the channel is `owner` (mail to the job's owner)."""
 
 
 class Heard(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A receiver knows that a job is broken, or that it flaps."""
+    """A recipient who was notified that a job is broken or flapping."""
 
     receiver: Receiver
-    since: int
-    """When the first message could reach it."""
-    said: int
-    """When the newest message was made."""
-    about: int = 0
-    """The `due` of the outage that it knows, which changes when that gets worse. 0: it knows that the job flaps."""
+    since: TimeNs
+    """The earliest time at which the first message could reach the recipient."""
+    said: TimeNs
+    """When the newest message to the recipient was created."""
+    about: TimeNs = 0
+    """The `Outage.due` of the reported outage, which changes when the outage gets worse. 0 means flapping."""
     owed: Occasion | None = None
-    """During a silence: what it is told afterwards, if the job is still broken."""
+    """The kind of message that a silence holds back. It is sent afterwards if the job is still broken."""
     by: str = ""
-    """Who made that silence."""
+    """The user who created that silence."""
 
 
 class Knowledge(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What people know about a job. `trend` is when the newest trend that they were told was noticed."""
+    """The notifications sent about one job. `heard` has an entry for each recipient, and `trend` is the
+    `DurationHistory.noticed` of the newest trend that was reported."""
 
     heard: tuple[Heard, ...] = ()
-    trend: int = 0
+    trend: TimeNs = 0
 
 
 class Told(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What people know about a job `after` the round of messages that ends when `Cursor.notified` reaches `round`.
+    """A job's notification log `before` and `after` a notification batch.
 
-    A round may take several commits. If its leader dies, the next one goes by what they knew `before`."""
+    A batch may take several commits, and is complete when `Cursor.notified` reaches `round`. If the leader dies
+    earlier, the next leader continues from `before`."""
 
-    round: int = 0
+    round: TimeNs = 0
     after: Knowledge = Knowledge()
     before: Knowledge = Knowledge()
 
-    def at(self, notified: int) -> Knowledge:
-        """Return what people know when the rounds up to this one have ended."""
+    def at(self, notified: TimeNs) -> Knowledge:
+        """Return the log that is valid while `Cursor.notified` has the given value."""
         return self.after if self.round <= notified else self.before
 
 
@@ -53,7 +56,7 @@ class Pace(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """How long a job took on the latest days on which it succeeded."""
 
     days: tuple[tuple[int, int], ...] = ()
-    """The day since the epoch, and the seconds that its first success took; oldest first."""
+    """Pairs of a day (counted from 1970) and the duration of its first successful run in seconds, oldest first."""
     trend: Trend | None = None
-    noticed: int = 0
+    noticed: TimeNs = 0
     """When that trend was noticed."""

@@ -9,13 +9,12 @@ from pydantic import Field
 
 from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import Duration, List, Text, Time
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_BLACKOUTS: Final = 20
 MAX_DAYS: Final = 1000
-"""The most entries in `days`."""
 MAX_ICALENDAR: Final = 10_000_000
-"""The most characters that users can write as `icalendar`. Servers shorten long texts before they store them."""
+"""Servers shorten a long `icalendar` text before they store it."""
 
 
 class Blackout(Document, frozen=True, gc=False, omit_defaults=True):
@@ -30,23 +29,25 @@ class Blackout(Document, frozen=True, gc=False, omit_defaults=True):
     """An IANA name. Empty: the job's or calendar's zone."""
 
     def check(self) -> None:
-        once = self.start is not None and self.end is not None and not self.schedule and not self.duration
+        is_one_off = self.start is not None and self.end is not None and not self.schedule and not self.duration
         recurring = self.start is None and self.end is None and self.schedule and self.duration >= SECOND
-        if not (once or recurring):
+        if not (is_one_off or recurring):
             raise ValueError("must have start and end, or a schedule and a duration of at least 1s")
         if self.start is not None and self.end is not None and self.start >= self.end:
             raise ValueError("must end after it starts")
 
     def document(self) -> dict[str, Any]:
-        """Return only the fields of the form in use."""
-        shown = super().document()
-        once = self.start is not None and self.end is not None
-        form = ("start", "end") if once else ("schedule", "duration", *(["timezone"] if self.timezone else []))
-        return {name: shown[name] for name in form}
+        """Return only `start` and `end` for a one-off blackout, and only the other fields for a recurring one."""
+        document = super().document()
+        if self.start is not None and self.end is not None:
+            names = ["start", "end"]
+        else:
+            names = ["schedule", "duration", "timezone"] if self.timezone else ["schedule", "duration"]
+        return {name: document[name] for name in names}
 
 
 Blackouts = Annotated[List[Blackout], Field(max_length=MAX_BLACKOUTS)]
-_Short = Annotated[str, Field(max_length=64)]
+_ShortText = Annotated[str, Field(max_length=64)]
 
 
 class Calendar(Document, frozen=True, gc=False, omit_defaults=True):
@@ -56,9 +57,9 @@ class Calendar(Document, frozen=True, gc=False, omit_defaults=True):
     timezone: Text = ""
     all_jobs: bool = False
     """Whether it applies to every job, or only to those that name it."""
-    days: Annotated[List[_Short], Field(max_length=MAX_DAYS)] = ()
+    days: Annotated[List[_ShortText], Field(max_length=MAX_DAYS)] = ()
     """`2026-12-24`, `2026-12-24..2027-01-02`, or `12-25` of every year."""
-    holidays: Annotated[List[_Short], Field(max_length=20)] = ()
+    holidays: Annotated[List[_ShortText], Field(max_length=20)] = ()
     """Countries, optionally with a region: `DE` or `DE-BY`."""
     holiday_days: Annotated[tuple[str, ...], READ_ONLY] = ()
     """The dates of `holidays`, computed when the calendar is written, so that every server excludes the same days."""
@@ -69,21 +70,21 @@ class Calendar(Document, frozen=True, gc=False, omit_defaults=True):
 
 def calendar_document(name: str, calendar: Calendar) -> dict[str, Any]:
     """Return a calendar as JSON values, with its name and the days of its public holidays."""
-    shown = calendar.document() | {"name": name, "holiday_days": list(calendar.holiday_days)}
-    return {field: shown[field] for field in ("name", *Calendar.__struct_fields__)}
+    document = calendar.document() | {"name": name, "holiday_days": list(calendar.holiday_days)}
+    return {field: document[field] for field in ("name", *Calendar.__struct_fields__)}
 
 
 class CalendarRevision(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The calendar that applies from just after `since` (ns) until the next revision. None: it was deleted."""
+    """A version of a calendar that applies from just after `since`. `calendar` is None if it was deleted then."""
 
-    since: int
+    since: TimeNs
     by: str = ""
     calendar: Calendar | None = None
 
 
 class CalendarRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A calendar in the store: its revisions, oldest first. The last one is current. Earlier ones are kept for some
-    time, for fires that are decided late."""
+    """A stored calendar with its revisions, oldest first. Old revisions are kept for a while, because the leader may
+    process a scheduled time late and must then apply the revision of that time."""
 
     revisions: tuple[CalendarRevision, ...]
 

@@ -1,4 +1,4 @@
-"""The cluster's time zone, which applies to everything that names none."""
+"""The record of the cluster's default time zone, which applies to jobs and calendars without a zone of their own."""
 
 from __future__ import annotations
 
@@ -6,27 +6,27 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 TAG: Final = "dkron_timezone"
-"""The tag with the time zone of a server's host."""
+"""The gossip tag in which a server announces its host's time zone."""
 KEPT: Final = 20
-"""How many zones the record keeps."""
 
 
 class ZonePeriod(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A zone that applies from `since` (ns, whole seconds) on. Servers that don't know its name follow its `rule`,
-    which has the form of the variable TZ."""
+    """A time zone that applies from `since` (a whole second) on. `rule` describes it in the format of the TZ variable,
+    for servers whose zone database lacks the `name`."""
 
     name: str
     rule: str = ""
-    since: int = 0
+    since: TimeNs = 0
 
 
 class ClusterZone(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The zones that the cluster has had, oldest first. The first also applies before its time.
+    """The time zones that the cluster has had, oldest first. The first zone also applies before its `since`.
 
-    While the cluster has only ever had one server, and nobody has chosen a zone, it `follows` the host of that one."""
+    As long as the cluster has only ever had one server and no user has chosen a zone, the zone follows that server's
+    host, and `follows` is the server's name."""
 
     periods: tuple[ZonePeriod, ...]
     follows: str = ""
@@ -44,11 +44,11 @@ class ClusterZone(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def pinned(self) -> ClusterZone:
-        """The same zones, which follow no host."""
+        """A copy that no longer follows the time zone of a server's host."""
         return msgspec.structs.replace(self, follows="")
 
-    def changed(self, name: str, rule: str, now: int, *, by: str) -> ClusterZone:
-        """Return the record with another zone from the next second after `now` (ns) on."""
+    def changed(self, name: str, rule: str, now: TimeNs, *, by: str) -> ClusterZone:
+        """Return a copy in which the given zone applies from the next whole second after `now`."""
         since = (now // SECOND + 1) * SECOND
         earlier = [period for period in self.periods if period.since < since]
         return ClusterZone((*earlier, ZonePeriod(name, rule, since))[-KEPT:], self.follows, by)

@@ -1,4 +1,4 @@
-"""Dependent jobs and their parents."""
+"""Dependencies between jobs. A dependent job has no schedule: the runs of other jobs, its parents, start it."""
 
 from __future__ import annotations
 
@@ -11,25 +11,22 @@ from pydantic_core import CoreSchema
 
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, MAX_TEXT, Duration, List
-from dkronpy.core.values.units import SECOND
-
-# ---- What a dependent job waits for: its parents, the required outcomes, and the parents' runs that count so far.
+from dkronpy.core.values.units import DAY, SECOND
 
 MAX_PARENTS: Final = 20
 
 
 class Outcome(StrEnum):
-    """How a parent's run must end to count."""
+    """The way in which a parent's run must end to start the dependent job."""
 
     SUCCESS = "success"
     """Every node succeeded, on its last attempt."""
     FAILURE = "failure"
-    """It ran, but did not succeed on every node."""
+    """The parent ran, but did not succeed on every node."""
     COMPLETION = "completion"
-    """It ran, whatever the result."""
+    """The parent ran, with any result."""
 
     def met(self, *, success: bool) -> bool:
-        """Whether a run with this result counts."""
         return self is Outcome.COMPLETION or success is (self is Outcome.SUCCESS)
 
 
@@ -63,7 +60,7 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     parents: Annotated[List[Parent], Field(max_length=MAX_PARENTS, json_schema_extra={"minItems": 1})]
     require: Annotated[Require, CHOICE] = Require.ALL
     """`all`: one run of each parent together start one run. `any`: each run of a parent starts one."""
-    window: Duration = 86_400 * SECOND
+    window: Duration = DAY
     """With `all`: how far apart the parents' runs may end to count together."""
 
     @classmethod
@@ -73,19 +70,17 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     def check(self) -> None:
         if not self.parents:
             raise ValueError("has no parents: write parents: [extract, {job: check, on: completion}]")
-        if twice := {name for name in self.names if self.names.count(name) > 1}:
-            raise ValueError(f"names {', '.join(sorted(twice))} twice")
+        if duplicates := {name for name in self.names if self.names.count(name) > 1}:
+            raise ValueError(f"names {', '.join(sorted(duplicates))} twice")
         if self.window < SECOND:
             raise ValueError("window must be at least 1s")
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The parents' names."""
         return tuple(parent.job for parent in self.parents)
 
     @property
     def alone(self) -> bool:
-        """Whether one parent's run is enough to start the job."""
         return self.require is Require.ANY or len(self.parents) == 1
 
     def condition(self, parent: str) -> Outcome | None:
@@ -106,25 +101,23 @@ class LoopError(ValueError):
 
 
 def ancestors(name: str, parents: Callable[[str], Collection[str]], most: int | None = None) -> list[str]:
-    """Return the job's parents, their parents and so on, the nearest first. `parents` returns the parents of a job, and
-    none for an unknown one. Ends the search once it has found `most` ancestors.
-
-    Raises LoopError if the job is its own ancestor."""
+    """Return a job's ancestors, the nearest first, and stop searching once `limit` are found. `parents` returns the
+    parents of a job, or nothing for an unknown job. Raises DependencyLoopError if the job is its own ancestor."""
     children: dict[str, str] = {}
-    wave = [name]
-    for job in wave:
-        if most is not None and len(wave) > most:
+    queue = [name]
+    for job in queue:
+        if most is not None and len(queue) > most:
             break
         for parent in parents(job):
             if parent == name:
-                raise LoopError([name, *_down(job, name, children)])
+                raise LoopError([name, *_path_to_descendant(job, name, children)])
             if parent not in children:
                 children[parent] = job
-                wave.append(parent)
-    return wave[1:]
+                queue.append(parent)
+    return queue[1:]
 
 
-def _down(job: str, name: str, children: Mapping[str, str]) -> list[str]:
+def _path_to_descendant(job: str, name: str, children: Mapping[str, str]) -> list[str]:
     path = [job]
     while path[-1] != name:
         path.append(children[path[-1]])
@@ -132,33 +125,33 @@ def _down(job: str, name: str, children: Mapping[str, str]) -> list[str]:
 
 
 def generations(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
-    """Group the jobs so that each is in a later group than its parents. `jobs` maps each job to its parents; parents
-    that are not in `jobs` are ignored. Raises LoopError."""
-    left = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
+    """Group jobs into layers so that each job comes after its parents. `jobs` maps each job to its parents, and parents
+    that are not in `jobs` are ignored. Raises DependencyLoopError."""
+    remaining = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
     children: dict[str, list[str]] = {}
-    for name, parents in left.items():
+    for name, parents in remaining.items():
         for parent in parents:
             children.setdefault(parent, []).append(name)
     layers: list[list[str]] = []
-    wave = [name for name, parents in left.items() if not parents]
-    while wave:
-        layers.append(wave)
-        following: list[str] = []
-        for name in wave:
-            del left[name]
+    layer = [name for name, parents in remaining.items() if not parents]
+    while layer:
+        layers.append(layer)
+        next_layer: list[str] = []
+        for name in layer:
+            del remaining[name]
             for child in children.get(name, ()):
-                left[child].discard(name)
-                if not left[child]:
-                    following.append(child)
-        wave = following
-    if left:
-        raise LoopError(_loop(left))
+                remaining[child].discard(name)
+                if not remaining[child]:
+                    next_layer.append(child)
+        layer = next_layer
+    if remaining:
+        raise LoopError(_find_loop(remaining))
     return layers
 
 
-def _loop(left: Mapping[str, Collection[str]]) -> list[str]:
+def _find_loop(remaining: Mapping[str, Collection[str]]) -> list[str]:
     """Return a loop. Each of the given jobs must have a parent among them."""
-    path = [next(iter(left))]
-    while (parent := min(left[path[-1]])) not in path:
+    path = [next(iter(remaining))]
+    while (parent := min(remaining[path[-1]])) not in path:
         path.append(parent)
     return [parent, *path[path.index(parent) :][::-1]]

@@ -1,4 +1,6 @@
-"""Faults of nodes and of the cluster, and the health checks that find them."""
+"""The types with which any part of the agent declares a health check.
+
+A check finds faults of a node or of the cluster. A fault that lasts becomes an alarm, which is sent to users."""
 
 from __future__ import annotations
 
@@ -9,6 +11,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from dkronpy.core.values.units import TimeNs
+
 Faults: TypeAlias = Mapping[str, Sequence[str]]
 """Messages about current faults, by part of the node."""
 
@@ -18,15 +22,17 @@ class StartError(Exception):
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """What is wrong now. `title` says so in one sentence, which names no job and becomes the subject of a mail.
-    `details` say what that means and what to do. It becomes an alarm after `patience` seconds. `node` is the node that
-    is away, if that is the fault. With `live`, the text of the alarm follows the details when they change."""
+    """A current problem of a node or of the cluster."""
 
     title: str
+    """One sentence that names no job. It becomes the subject of a mail."""
     details: str
+    """What the fault means, and how to fix it."""
     patience: float = 0.0
     node: str = ""
+    """The name of the unreachable node, if that is the fault."""
     live: bool = False
+    """Whether the text of an open alarm is updated when `details` change."""
 
     @property
     def text(self) -> str:
@@ -38,54 +44,51 @@ class RaisedBy(enum.Enum):
 
     LEADER = enum.auto()
     LEADER_OR_DEPUTY = enum.auto()
-    """A leader of 0.2.0 asks no nodes for their faults, so the first newer server stands in for it."""
+    """The leader, or the first newer server if the leader runs 0.2.0, which does not poll nodes for faults."""
     ANY_SERVER = enum.auto()
     """Each alarm belongs to the server that has raised it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HealthCheck:
-    """Everything about one kind of alarm. Its alarms are called `NAME`, or `NAME/OF` if they are about one of several
-    things, such as nodes. In the texts for their end, `{name}` is the alarm's name, and `{of}` its second part."""
+    """One kind of alarm. An alarm is called `NAME`, or `NAME/SUBJECT` if it concerns one of several things, such as
+    nodes. In the texts below, `{name}` stands for the alarm's name and `{of}` for its subject."""
 
     name: str
     raised_by: RaisedBy = RaisedBy.LEADER
     repaired: str = "The alarm {name} has ended"
-    """What holds when an alarm has ended."""
     repaired_of: Mapping[str, str] = field(default_factory=dict)
-    """The same for single alarms that need other words, by the second part of their names."""
     of_nodes: bool = True
-    """Whether that part names a node. Such an alarm also ends when its node is gone."""
-    other_ends: Mapping[str, Callable[[str, int], bool]] = field(default_factory=dict)
-    """The texts for an alarm that ends without a repair. Each has a condition, which gets the second part of the
-    alarm's name and the time (ns) when the alarm began."""
+    """An alarm whose subject is a node also ends when the node is removed."""
+    other_ends: Mapping[str, Callable[[str, TimeNs], bool]] = field(default_factory=dict)
+    """The texts for an alarm that ends although the fault was not fixed. Each text maps to its condition, which is
+    called with the alarm's subject and start time."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ClusterCheck(HealthCheck):
-    """A check that servers make of the whole cluster. `probe` returns the current faults by the names of their
-    alarms."""
+    """A check of the whole cluster that runs on servers. `probe` returns the current faults by alarm name."""
 
     probe: Callable[[], Mapping[str, Fault]]
 
 
 @dataclass(frozen=True, kw_only=True)
 class NodeCheck(HealthCheck):
-    """A check that each node makes of itself. `probe` returns messages, which the servers collect. A fault that only
-    others can see needs no probe. `one` and `several` are the titles of an alarm about one node and about several, and
-    `advice` follows the node's own messages.
-
-    If the node also has one of the `causes`, that alarm tells of both. If more than `few` nodes have the fault, they
-    share one alarm. A `pressing` fault only waits until its cause can be known."""
+    """A check that each node runs on itself."""
 
     raised_by: RaisedBy = RaisedBy.LEADER_OR_DEPUTY
     probe: Callable[[], Sequence[str]] = tuple
+    """Returns the messages that the servers collect. A fault that only other nodes can see needs no probe."""
     one: str
     several: str
     advice: str = ""
+    """The text that follows the node's own messages in the alarm."""
     causes: tuple[str, ...] = ()
+    """The names of checks that can explain this fault. If one of them fails too, its alarm reports both faults."""
     few: int = 3
+    """If more nodes than this have the fault, they share one alarm."""
     pressing: bool = False
+    """Whether the alarm is raised as soon as the fault's cause can be known, without further delay."""
 
 
 HealthChecks: TypeAlias = Mapping[str, HealthCheck]

@@ -1,10 +1,8 @@
-"""A job's definition and its state, as the store keeps them.
+"""A job's definition, and its validation. What changes with every run is in `job_state.py`.
 
-The definition (`Job`) changes only when a user edits the job. The state (`JobState`) changes with every run, and only
-the leader writes it. They are separate records, so runs never conflict with edits.
-
-To add a field to jobs, add it to `Job` with its type, default and description, then run `.ci/shapes.py`.
-"""
+A fire is a time at which a job's schedule is due. Dkron and dsari are the schedulers whose jobs dkronpy accepts. To add
+a field, add it to `Job` with its type, default and description, then run `.ci/shapes.py`, which copies the descriptions
+to the API reference."""
 
 from __future__ import annotations
 
@@ -15,16 +13,17 @@ from typing import Annotated, Any, Final, cast
 import msgspec
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
-from dkronpy.core.model.alert_state import Pace, Told
 from dkronpy.core.model.calendar import Blackouts
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.core.model.outage import Flapping, Notify, Outage
+from dkronpy.core.model.job_state import Adoption as Adoption  # MOVED
+from dkronpy.core.model.job_state import Early as Early  # MOVED
+from dkronpy.core.model.job_state import JobState as JobState  # MOVED
+from dkronpy.core.model.job_state import JobStatus as JobStatus  # MOVED
+from dkronpy.core.model.job_state import Leftovers as Leftovers  # MOVED
+from dkronpy.core.model.job_state import last_of as last_of  # MOVED
+from dkronpy.core.model.outage import Notify
 from dkronpy.core.model.parameter import Parameter, faults
-from dkronpy.core.model.records import BackfillProgress
 from dkronpy.core.model.retention import Kept
-from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.model.runs.figures import Figures, RunMark
-from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.options.executors import BUILT_IN, EXTERNAL
 from dkronpy.core.options.hidden_options import shown_options
 from dkronpy.core.options.option_texts import options_as_text
@@ -47,14 +46,12 @@ from dkronpy.core.values.fields import (
     WholeSeconds,
     validated,
 )
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_RETRIES: Final = 100
 MAX_QUEUE: Final = 1000
 MAX_SCHEDULES: Final = 20
-"""The most entries in `schedules`."""
 MAX_GROUPS: Final = 10
-"""The most entries in `concurrency_groups`."""
 TIMING: Final = (
     "timezone", "schedule", "schedules", "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at",
     "expires_at",
@@ -63,28 +60,26 @@ TIMING: Final = (
 
 
 class Concurrency(StrEnum):
-    """What happens when a run is due while an earlier run of the same job is in flight. It does not matter what started
-    them. Except with `allow`, runs of a job never overlap."""
+    """What happens to a new run while an earlier run of the same job is in flight, no matter what started either."""
 
     ALLOW = "allow"
-    """Start it alongside the earlier one."""
+    """Start the new run at once. This is the only policy that lets runs of a job overlap."""
     FORBID = "forbid"
-    """Skip it, and record the skip with the reason `overlap`. Only a fire waits, for a backfill's run."""
+    """Skip the new run with the reason `overlap`. As an exception, a scheduled run waits for a backfill's run."""
     QUEUE_ONE = "queue_one"
-    """Start it when the earlier one has ended. While it waits, further runs are skipped."""
+    """Start the new run when the earlier one has ended. While it waits, further runs are skipped."""
     QUEUE_NEWEST = "queue_newest"
     """Like `queue_one`, but a triggered run replaces the one that waits. Only fires of the schedule are skipped."""
     QUEUE = "queue"
-    """Start it when all earlier ones have ended. While `queue_limit` runs wait, further runs are skipped."""
+    """Start the new run when all earlier ones have ended. While `queue_limit` runs wait, further runs are skipped."""
     CANCEL_OTHER = "cancel_other"
-    """End the earlier one (TERM, then KILL after its grace period), then start it. A run that already waits is
-    skipped."""
+    """End the earlier run (TERM, then KILL after its grace), then start the new one. A waiting run is skipped."""
     REPLACE = "replace"
     """Like `cancel_other`, but the earlier one gets KILL at once."""
 
 
 class CatchupPolicy(StrEnum):
-    """Which fires run when they are decided late, but within the catch-up window."""
+    """Which fires still run when the leader gets to them late, but within the catch-up window."""
 
     ALL = "all"
     LATEST = "latest"
@@ -103,7 +98,7 @@ class RetryTarget(StrEnum):
 
 
 class Hash(StrEnum):
-    """How values such as those of `H` in a schedule are derived from the job's name."""
+    """How pseudo-random values, such as that of `H` in a cron field, are derived from the job's name."""
 
     INDEPENDENT = "independent"
     """Each field has a digest of its own, so every combination of values is possible."""
@@ -141,11 +136,11 @@ class ScheduleEntry(Document, frozen=True, gc=False, omit_defaults=True):
         return {"schedule": data} if isinstance(data, str) else data
 
 
-def _without_repeats(names: tuple[str, ...]) -> tuple[str, ...]:
+def _deduplicate(names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def _after_start(expires: int | None, info: ValidationInfo) -> int | None:
+def _validate_expiry(expires: TimeNs | None, info: ValidationInfo) -> TimeNs | None:
     starts = info.data.get("starts_at")
     if expires is not None and starts is not None and starts >= expires:
         raise ValueError("must be later than starts_at")
@@ -157,10 +152,10 @@ def _allow_if_empty(value: Any) -> Any:
 
 
 class Handover(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Marks a revision that only applies while the job is switched from one scheduler to another."""
+    """Marks a revision that only applies during a cutover, while the job moves to or from another scheduler."""
 
     open: bool = False
-    """Whether it is still unknown which side runs the fires. They wait, and later revisions decide them."""
+    """Whether it is still unknown which scheduler runs the fires. They wait until a later revision settles that."""
     elsewhere: tuple[str, ...] = ()
     """The nodes on which the other scheduler runs these fires."""
 
@@ -170,9 +165,9 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
 
     name: Name
     """Lower-case letters (of any script), digits 0-9, `_` and `-`."""
-    since: Annotated[int, READ_ONLY] = 0
-    """When this revision took effect (ns). Every edit of the job increases it, so it identifies the revision."""
-    created: Annotated[int, READ_ONLY] = 0
+    since: Annotated[TimeNs, READ_ONLY] = 0
+    """When this revision took effect. Every edit of the job increases it, so it identifies the revision."""
+    created: Annotated[TimeNs, READ_ONLY] = 0
     displayname: Text = ""
     timezone: Text = ""
     """An IANA name. Empty: the cluster's zone."""
@@ -183,7 +178,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     spread: WholeSeconds = 0
     """Delays every fire by the same time, between zero and this duration, that is derived from the job's name. In whole
     seconds."""
-    calendars: Annotated[List[Name], Field(max_length=MAX_SCHEDULES), AfterValidator(_without_repeats)] = ()
+    calendars: Annotated[List[Name], Field(max_length=MAX_SCHEDULES), AfterValidator(_deduplicate)] = ()
     """Names of calendars that exclude fires, in addition to those that apply to all jobs."""
     blackouts: Blackouts = ()
     """Times when the job does not run."""
@@ -224,7 +219,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     ephemeral: bool = False
     """Deletes the job after its first success."""
     starts_at: Time = None
-    expires_at: Annotated[Time, AfterValidator(_after_start)] = None
+    expires_at: Annotated[Time, AfterValidator(_validate_expiry)] = None
     catchup: Catchup = Catchup()
     queue_limit: Annotated[int, Field(ge=1, le=MAX_QUEUE)] = 100
     """How many of the job's runs may wait at a time, whatever they wait for."""
@@ -268,43 +263,41 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def storable(self) -> object:
-        """What to encode for the store. Releases up to 0.2.0 know nothing of shadows, so they find them disabled."""
+        """The value to encode for the store. Shadow jobs and jobs that await a cutover are stored as disabled, because
+        releases up to 0.2.0 know neither and would run them. `__post_init__` reverses that."""
         if self.disabled or not (self.shadow or self.waits):
             return self
         return {**msgspec.to_builtins(self), "disabled": True, "stored_disabled": True}
 
     @property
     def waits(self) -> bool:
-        """Whether its fires wait for the end of a switch."""
         return self.handover is not None and self.handover.open
 
     @property
     def scheduled(self) -> bool:
-        """Whether the leader decides fires of its schedule."""
+        """Whether the leader follows the job's schedule."""
         return not (self.disabled or self.parent_job or self.depends_on is not None or self.waits)
 
     def document(self, before: Job | None = None) -> dict[str, Any]:
-        """It lacks the values of options that are secrets, but says which differ from those of the version `before`."""
-        shown = super().document()
+        """Return the definition without secret options, but mark the secrets that differ from those in `before`."""
+        document = super().document()
         if self.processors or self.executor not in BUILT_IN:
-            shown.update(shown_options(self, before or self))
+            document.update(shown_options(self, before or self))
         if self.empty_concurrency:
-            shown["concurrency"] = ""
-        return shown
+            document["concurrency"] = ""
+        return document
 
     @property
     def external(self) -> bool:
-        """Whether the job runs elsewhere."""
         return self.executor == EXTERNAL
 
     @property
     def may_overlap(self) -> bool:
-        """Whether several of its runs may be in flight at once."""
         return self.concurrency is Concurrency.ALLOW
 
     @property
     def dsari_name(self) -> str:
-        """The name that the job has in dsari; "" if it has none, or the same."""
+        """The job's name in dsari. It is empty if the job is not from dsari or has kept its name."""
         return self.hash_id if self.hash is Hash.DSARI else ""
 
     @property
@@ -314,29 +307,31 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def parents(self) -> tuple[str, ...]:
-        """The names of the job's parents."""
-        return (self.parent_job,) if self.parent_job else self.depends_on.names if self.depends_on else ()
+        if self.parent_job:
+            return (self.parent_job,)
+        return self.depends_on.names if self.depends_on else ()
 
 
 def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] = lambda _: ()) -> Job:
-    """Read a definition from a decoded JSON object. Does not check schedules and tag counts, which `schedule` and
-    `planning` parse, nor whether its executor can run it, which a stored job need not: `further` returns the problems
-    that the caller finds, as (field, message).
+    """Read a definition from a decoded JSON object. Raises SpecError with every problem.
 
-    Raises SpecError with every problem. Fields that can't be read have their defaults while the others are checked."""
+    Schedules, tag counts and executor options are not checked here. The caller can do so in `extra_checks`, which
+    returns (field, message) pairs."""
     data, errors = options_as_text(data)
-    unread: set[str] = set()
+    invalid_fields: set[str] = set()
     try:
         job = validated(Job, data)
     except SpecError as error:
         errors = [*error.errors, *errors]
         if not isinstance(data, dict):
             raise SpecError(errors) from None
-        unread = {field.partition(".")[0] for field, _ in error.errors}
-        readable = {field: value for field, value in cast("dict[str, Any]", data).items() if field not in unread}
-        job = validated(Job, {"name": "unnamed", **readable})
-    problems = [*_contradictions(job, started=not unread.isdisjoint(_STARTING)), *further(job)]
-    errors += [(field, message) for field, message in problems if field.partition(".")[0] not in unread]
+        # Continue with defaults for the invalid fields, so that the user gets all problems in one response.
+        invalid_fields = {field.partition(".")[0] for field, _ in error.errors}
+        valid_data = {key: value for key, value in cast("dict[str, Any]", data).items() if key not in invalid_fields}
+        job = validated(Job, {"name": "unnamed", **valid_data})
+    schedule_optional = not invalid_fields.isdisjoint(_SCHEDULE_ALTERNATIVES)
+    problems = [*_find_conflicts(job, schedule_optional=schedule_optional), *further(job)]
+    errors += [(field, message) for field, message in problems if field.partition(".")[0] not in invalid_fields]
     if errors:
         raise SpecError(errors)
     if isinstance(data, dict) and data.get("concurrency") == "":
@@ -344,16 +339,17 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
     return job
 
 
-_STARTING: Final = frozenset({"schedules", "parent_job", "depends_on", "executor"})
+_SCHEDULE_ALTERNATIVES: Final = frozenset({"schedules", "parent_job", "depends_on", "executor"})
 """The fields that can replace `schedule`."""
 
 
-def _contradictions(job: Job, *, started: bool) -> Iterator[tuple[str, str]]:
-    """Yield the problems between fields. `started`: whether something starts the job, even if it has no schedule and no
-    parents."""
+def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
+    """Yield (field, message) for each field that conflicts with another."""
     if job.external:
-        yield from _unfit(job)
-    elif not (started or job.schedule or job.schedules or job.parents):
+        for field in ("parent_job" if job.parent_job else "depends_on", "retries", "concurrency_groups"):
+            if getattr(job, field):
+                yield field, "can't be used with the executor external: dkronpy doesn't start the job"
+    elif not (schedule_optional or job.schedule or job.schedules or job.parents):
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
@@ -361,167 +357,17 @@ def _contradictions(job: Job, *, started: bool) -> Iterator[tuple[str, str]]:
     yield from faults(job.parameters, fires=fires, envs=[entry.env for entry in job.schedules])
 
 
-def _unfit(job: Job) -> list[tuple[str, str]]:
-    """Return the problems of a job that runs elsewhere: the fields by which dkronpy would start it."""
-    parents = "parent_job" if job.parent_job else "depends_on"
-    return [
-        (field, "can't be used with the executor external: dkronpy doesn't start the job")
-        for field, used in (
-            (parents, job.parents),
-            ("retries", job.retries),
-            ("concurrency_groups", job.concurrency_groups),
-        )
-        if used
-    ]
-
-
-class JobStatus(StrEnum):
-    """The result of a job's newest finished run. A run that should have started but could not counts as failed."""
-
-    UNTRIGGERED = ""
-    """No run has finished yet."""
-    SUCCESS = "success"
-    """Every node succeeded, on its last attempt."""
-    FAILED = "failed"
-    """No node succeeded."""
-    PARTIALLY_FAILED = "partially_failed"
-    """Some nodes succeeded."""
-
-
-class Adoption(msgspec.Struct, frozen=True, gc=False):
-    """An unfinished adoption of the revisions up to `since`. Fires before them must be decided first, which is done up
-    to `decided` (ns). Later revisions wait until this adoption is complete."""
-
-    since: int
-    decided: int
-
-
-class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Fires that ran before they were due, because a clock was ahead. They do not run again.
-
-    They were found when the cursor of this `commit` was set back to the time `back` (ns).
-    `dkronpy.core.planner.timing.exclusions` packs and unpacks `fires`."""
-
-    commit: int
-    back: int
-    fires: bytes = b""
-
-
-class Leftovers(msgspec.Struct, frozen=True, gc=False):
-    """The results of a job's runs that have ended on a standby `since` a time (ns). `state` has only their counts,
-    their newest status and problem, and the parents' runs that have ended. `changes` counts the updates of `state`."""
-
-    since: int
-    changes: int
-    state: JobState
-
-    @property
-    def version(self) -> tuple[int, int]:
-        """Orders the leftovers of a job, the newest last."""
-        return self.since, self.changes
-
-
-class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A job's counters, its newest results, and how far the leader has scheduled it. Only the leader writes it, except
-    for the counters of a new job in a restore.
-
-    `adopted` is the `since` of the newest revision that the leader schedules by. All fires of earlier revisions are
-    then decided. Counters count executions: every node and every attempt, as in Dkron."""
-
-    adopted: int = 0
-    decided: int = 0
-    """All fires up to this time (ns) are decided, even if one of the cursor's sweeps includes them."""
-    adopting: Adoption | None = None
-    """The adoption that has begun but is not complete."""
-    settled: tuple[int, ...] = ()
-    """Fires after `adopted` that were decided by an earlier revision, before the leader saw the new one."""
-    early: Early | None = None
-    """Fires that ran before they were due."""
-    success_count: int = 0
-    error_count: int = 0
-    last_success: int | None = None
-    last_error: int | None = None
-    missed_count: int = 0
-    """Runs that should have started but could not: no suitable node was available, or it was too late."""
-    last_missed: int | None = None
-    """When (ns) the newest of these was recorded as missed."""
-    last_good: RunMark | None = None
-    """The execution that succeeded last."""
-    last_bad: RunMark | None = None
-    """The execution that failed last."""
-    status: JobStatus = JobStatus.UNTRIGGERED
-    status_group: int = 0
-    """The run that `status` describes. An older run that ends later does not replace it."""
-    check: CheckStatus = CheckStatus.NONE
-    """The worst result of that run's checks; empty if the job is not a check."""
-    purge: int = 0
-    """A deleted job had this name, and its history and edits up to this time (ns) still have to be deleted. 0: none."""
-    kept: bool = False
-    """Whether that waits for `RESULT_KEPT`, so that the result of an ephemeral job can still be read."""
-    met: tuple[ParentRun, ...] = ()
-    """Parents' runs that have met their condition and wait for those of other parents, oldest first."""
-    backfill: BackfillProgress | None = None
-    """The progress of the job's newest backfill."""
-    spent: bool = False
-    """Whether the job is ephemeral and has succeeded. It does not fire any more, and is about to be deleted."""
-    figures: Figures = Figures()
-    outage: Outage | None = None
-    """The job's newest outage, also after it has ended."""
-    flapping: Flapping | None = None
-    """That outage and those shortly before it."""
-    told: Told | None = None
-    """Who knows of them."""
-    pace: Pace | None = None
-    overlaps: int = 0
-    """How many runs were skipped or replaced since the last success."""
-    longest: int = 0
-    """How long (ns) the longest successful run took."""
-    durations: tuple[int, ...] = ()
-    """How long (ns) the newest successful runs took, oldest first. `dkronpy.core.planner.counters` adds and reads
-    them."""
-    outputs: int = 0
-    """How many successful runs in a row wrote output."""
-    imported: tuple[int, str] = (0, "")
-    """When (ns) the last run ended that was imported and counted, and its id."""
-    shadow_until: int = 0
-    """When (ns) the job last stopped being a shadow; 0 if it never did."""
-    leftovers: Leftovers | None = None
-    """On a standby: what the cluster that schedules has yet to absorb."""
-    absorbed: Leftovers | None = None
-    """The newest leftovers that this state includes."""
-
-    @property
-    def ended_count(self) -> int:
-        """The number of executions that have ended, and of runs that were missed."""
-        return self.success_count + self.error_count + self.missed_count
-
-    @property
-    def flaps(self) -> bool:
-        return self.flapping is not None and self.flapping.lasts
-
-    @property
-    def in_trouble(self) -> bool:
-        """Whether the job is broken, or flaps."""
-        return self.flaps or (self.outage is not None and not self.outage.ended)
-
-
-def last_of(state: JobState) -> RunMark | None:
-    """Return the job's execution that ended last."""
-    ended = [mark for mark in (state.last_good, state.last_bad) if mark is not None]
-    return max(ended, key=lambda mark: mark.finished, default=None)
-
-
 class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A change to a job's definition: who made it, when (`since`, ns), and the new definition (None: deleted)."""
+    """A change to a job's definition by the user `by` at the time `since`. `job` is None if the job was deleted."""
 
-    since: int
+    since: TimeNs
     by: str = ""
     job: Job | None = None
     restored: JobState | None = None
-    """The counters that a restore brings along."""
+    """The job's counters, if the edit restores it from a backup."""
 
     @property
     def storable(self) -> object:
-        """What to encode for the store."""
+        """The value to encode for the store. See `Job.storable`."""
         job = None if self.job is None else self.job.storable
         return self if job is self.job else {**msgspec.to_builtins(self), "job": job}

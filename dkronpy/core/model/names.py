@@ -1,4 +1,4 @@
-"""Names and addresses from other systems."""
+"""Helpers for job names: converting names and mail addresses from other schedulers, and matching name patterns."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from typing import Any, Final
 from dkronpy.core.model.outage import OWNER
 from dkronpy.core.values.fields import MAX_NAME, check_name
 
-# ---- Turns names from other systems into names of jobs.
-
 
 def name_for(original: str) -> str:
     """Return the name in lower case, with `-` for characters that are not allowed. A name that is too long ends with a
@@ -22,10 +20,10 @@ def name_for(original: str) -> str:
     try:
         return check_name(original)
     except ValueError:
-        kept = spelled(original)
-        if kept.strip("-") and len(kept) <= MAX_NAME:
-            return kept
-        return f"{kept[: MAX_NAME - 9]}-{hashlib.sha256(original.encode()).hexdigest()[:8]}"
+        name = spelled(original)
+        if name.strip("-") and len(name) <= MAX_NAME:
+            return name
+        return f"{name[: MAX_NAME - 9]}-{hashlib.sha256(original.encode()).hexdigest()[:8]}"
 
 
 def spelled(text: str) -> str:
@@ -43,52 +41,51 @@ class Names:
         self._numbers: dict[str, int] = {}
         """The last number that each name got."""
 
-    def new(self, wish: str) -> str:
-        first = name_for(self._prefix + wish)
-        number = self._numbers.get(first, 0) + 1
-        while (name := _numbered(first, number)) in self._taken:
+    def new(self, preferred: str) -> str:
+        base_name = name_for(self._prefix + preferred)
+        number = self._numbers.get(base_name, 0) + 1
+        while (name := _append_number(base_name, number)) in self._taken:
             number += 1
-        self._numbers[first] = number
+        self._numbers[base_name] = number
         self._taken.add(name)
         return name
 
 
-def is_made_from(name: str, first: str) -> bool:
-    """Return whether a job has this name because `first` was taken, or is called `first`."""
+def is_made_from(name: str, base_name: str) -> bool:
+    """Return whether `name` is `base_name`, with or without a number that `UniqueNameGenerator` appended."""
     number = name.rpartition("-")[2]
-    return name == first or (number.isdecimal() and name == _numbered(first, int(number)))
+    return name == base_name or (number.isdecimal() and name == _append_number(base_name, int(number)))
 
 
-def _numbered(name: str, number: int) -> str:
-    tail = f"-{number}" if number > 1 else ""
-    return name[: MAX_NAME - len(tail)] + tail
+def _append_number(name: str, number: int) -> str:
+    suffix = f"-{number}" if number > 1 else ""
+    return name[: MAX_NAME - len(suffix)] + suffix
 
-
-# ---- The variable MAILTO, with which crontabs and dsari's users name those who get a job's mail.
 
 RECEIVERS: Final = ("owner_email", "notify")
-"""The fields of a job that say who is told."""
+"""The fields of a job that say who is notified."""
 
 
 def told(mailto: str) -> dict[str, Any]:
-    """Return the fields of a job whose failures are mailed to the addresses in MAILTO. If it is empty, nobody is told.
-    If it only names users of a machine, there are no fields."""
-    receivers = re.split(r"[\s,]+", mailto.strip())
-    if receivers == [""]:
+    """Return the job fields that correspond to cron's MAILTO variable. An empty MAILTO turns notifications off. If it
+    lists only local user names and no addresses, the result is empty."""
+    recipients = re.split(r"[\s,]+", mailto.strip())
+    if recipients == [""]:
         return {"notify": {"to": []}}
-    addresses = [receiver for receiver in receivers if "@" in receiver]
+    addresses = [recipient for recipient in recipients if "@" in recipient]
     return {"owner_email": ", ".join(addresses), "notify": {"to": [OWNER]}} if addresses else {}
 
 
 def is_named(name: str, patterns: Sequence[str]) -> bool:
-    """Return whether one of the patterns fits the name. `*` stands for any text."""
-    return bool(patterns) and _compiled(tuple(patterns)).match(name) is not None
+    """Return whether the name matches one of the patterns, in which `*` is the only wildcard."""
+    return bool(patterns) and _compile_patterns(tuple(patterns)).match(name) is not None
 
 
 @functools.lru_cache(maxsize=4096)
-def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
-    return re.compile("|".join(fnmatch.translate(one.replace("[", "[[]").replace("?", "[?]")) for one in patterns))
+def _compile_patterns(patterns: tuple[str, ...]) -> re.Pattern[str]:
+    escaped = (pattern.replace("[", "[[]").replace("?", "[?]") for pattern in patterns)
+    return re.compile("|".join(map(fnmatch.translate, escaped)))
 
 
 PROBE: Final = "dkron-drill"
-"""The name of the job with which a drill counts runs. Its runs are not reported."""
+"""The job with which a failover drill (`dkron drill`) counts runs. Its runs are not reported."""

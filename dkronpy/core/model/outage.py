@@ -1,7 +1,7 @@
-"""The outages in a job's state, and what its definition says about telling people of them.
+"""A job's notification settings, and the outage records in its state from which the alerts create messages.
 
-An outage lasts from a job's first failure until it works again. The commit that records the failure also writes when
-the message about it is due."""
+An outage lasts from a job's first failure until it works again. The commit that records the failure also records when
+the message about it is due, so that a change of leader can't lose the message."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from pydantic import AfterValidator, Field
 
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, MAX_WAIT, Duration, List, Name, Text
-from dkronpy.core.values.units import DAY, MINUTE, parse_with_unit
+from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs, parse_with_unit
 
 OWNER: Final = "owner"
-"""In place of a channel: mail to the job's `owner_email`."""
+"""The pseudo-channel that sends mail to the job's `owner_email`."""
 MAX_CHANNELS: Final = 20
 
 
@@ -27,22 +27,22 @@ class Event(StrEnum):
     FAILURE = "failure"
     """The job failed after its retries, did not run, started late or runs for too long."""
     RECOVERY = "recovery"
-    """It works again."""
+    """The job works again."""
     UNUSUAL = "unusual"
-    """It succeeded, but its output is suddenly empty or it took only a fraction of the usual time."""
+    """The job succeeded, but its output is suddenly empty or it took only a fraction of the usual time."""
 
 
 class Urgency(StrEnum):
-    """Whether a job is worth waking people."""
+    """Whether a job's messages may wake its users."""
 
     NORMAL = "normal"
-    """Its messages wait while a channel is quiet or has reached its limit."""
+    """Messages wait during a channel's quiet hours, and while the channel has reached its rate limit."""
     URGENT = "urgent"
-    """Its messages never wait."""
+    """Messages never wait."""
 
 
 class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
-    """Who is told next if nobody takes a failure."""
+    """The channels that are notified next if nobody acknowledges a failure."""
 
     after: Duration = 30 * MINUTE
     """The time since the message."""
@@ -51,7 +51,7 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Take one channel without a list."""
+        """Accept a single channel in place of a list."""
         match data:
             case {"to": str(name)}:
                 return {**data, "to": [name]}
@@ -63,7 +63,7 @@ class Escalation(Document, frozen=True, gc=False, omit_defaults=True):
             raise ValueError("names nobody: write a channel in to")
 
 
-def _threshold(text: str) -> str:
+def _validate_threshold(text: str) -> str:
     fix = "write a number of failures from 1 to 1000, such as 3, or a duration, such as 20m"
     try:
         valid = not text or (1 <= int(text) <= 1000 if text.isdecimal() else parse_with_unit(text) <= MAX_WAIT)
@@ -75,7 +75,7 @@ def _threshold(text: str) -> str:
 
 
 class Notify(Document, frozen=True, gc=False, omit_defaults=True):
-    """Who is told about a job, and of what. A list of channels is short for an object with only `to`."""
+    """Who is notified about a job, and of which events. A list of channels is short for an object with only `to`."""
 
     to: Annotated[List[Name], Field(max_length=MAX_CHANNELS)] | None = None
     """Names of channels, or `owner` for mail to `owner_email`. An empty list: nobody. Missing: the channels whose rules
@@ -83,7 +83,7 @@ class Notify(Document, frozen=True, gc=False, omit_defaults=True):
     on: Annotated[List[Annotated[Event, CHOICE]], Field(max_length=len(Event))] = (Event.FAILURE, Event.RECOVERY)
     every: Duration = DAY
     """How often to remind that the job still fails. 0s: never."""
-    after: Annotated[Text, AfterValidator(_threshold)] = ""
+    after: Annotated[Text, AfterValidator(_validate_threshold)] = ""
     """How many runs in a row must fail before somebody is told, such as 3, or for how long the job must be broken, such
     as 20m. Empty: the first failure is told."""
     level: Annotated[Urgency, CHOICE] = Urgency.NORMAL
@@ -93,22 +93,22 @@ class Notify(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def failures(self) -> int:
-        """How many runs in a row must fail before somebody is told."""
+        """The number of runs in a row that must fail before a notification is sent."""
         return int(self.after) if self.after.isdecimal() else 1
 
     @property
-    def patience(self) -> int:
-        """For how long (ns) the job must be broken before somebody is told."""
+    def patience(self) -> DurationNs:
+        """How long the job must be broken before a notification is sent."""
         return parse_with_unit(self.after) if self.after and not self.after.isdecimal() else 0
 
     @property
     def channels(self) -> tuple[str, ...]:
-        """All channels that it names."""
+        """The channels in `to` and in the escalation."""
         return (*(self.to or ()), *(() if self.escalate is None else self.escalate.to))
 
     @property
     def named(self) -> Iterator[tuple[str, str]]:
-        """The same channels, each after the job's field that names it."""
+        """The same channels as (field path, channel) pairs, for error messages."""
         for field, names in (("notify.to", self.to), ("notify.escalate.to", self.escalate and self.escalate.to)):
             for index, name in enumerate(names or ()):
                 yield f"{field}.{index}", name
@@ -139,68 +139,68 @@ class Problem(StrEnum):
 
 
 SLOW: Final = (Problem.LATE, Problem.LONG)
-"""The problems of runs that may still succeed."""
+"""The kinds of outages whose runs may still succeed."""
 
 
 class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The time during which a job does not work. Times in ns.
+    """A period in which a job does not work.
 
-    The leader decides who is told at `due`, and again at `recovery_due`. It has done so up to `Cursor.notified`."""
+    The leader chooses whom to notify at the time `due`, and again at `recovery_due`. Both have been handled if they are
+    not later than `Cursor.notified`."""
 
     problem: Problem
-    since: int
+    since: TimeNs
     """When the first of the failures ended, or was due to start."""
-    due: int
+    due: TimeNs
     group: int = 0
-    """The run that failed first."""
+    """The id (`Execution.group`) of the first run that failed."""
     last: int = 0
-    """The run that failed last."""
+    """The id of the last run that failed."""
     count: int = 1
     """The number of runs that failed."""
     node: str = ""
-    """The node that is away, if that is the reason. Outages with the same node share a notification."""
+    """The unreachable node, if that is the reason. Outages with the same node share a notification."""
     detail: str = ""
-    ended: int = 0
-    """When the job worked again; 0: it doesn't yet."""
-    recovery_due: int = 0
-    """0: nobody needs to know that it ended."""
-    noticed: int = 0
+    ended: TimeNs = 0
+    """When the job worked again, or 0 if it is still broken."""
+    recovery_due: TimeNs = 0
+    """When the recovery message is due, or 0 if none is needed."""
+    noticed: TimeNs = 0
     """When the newest failure was noticed."""
     title: str = ""
     """For a fault of the cluster or a test: the beginning of `detail`, which says what it is about."""
     where: tuple[str, ...] = ()
-    """The nodes on which the newest failure happened. An empty name stands for more of them."""
+    """The nodes of the newest failure. An empty name at the end means that the list was shortened."""
     cause: str = ""
-    """What other jobs may fail for, too, in words: `db9 can't be reached`. It comes from the output."""
+    """A cause from the output that other jobs may share, such as `db9 can't be reached`."""
     by_hand: bool = False
-    """Whether people started all of its runs, or the one that ended it."""
+    """Whether users triggered all of the failed runs, or the run that ended the outage."""
     newest: Problem | None = None
-    """The problem of the newest run, if that is another one."""
+    """The problem of the newest run, if it differs from `problem`."""
     overdue: bool = False
     """Whether one of its runs was late or took too long."""
     blocked_by: str = ""
-    """The broken job above this one, if that is the reason. `detail` says so in words, and the job has no such run."""
+    """The broken ancestor job that kept this job from running. There is no failed run then, only `detail`."""
     relapse: bool = False
-    """Whether it began soon after the outage before it. People then hear of its end only when that has lasted."""
-    continues: int = 0
-    """The `due` of an earlier outage whose end nobody was told. For whoever knows that one, this one is no news."""
+    """Whether the outage began soon after the previous one. Recovery is then only reported once it has lasted."""
+    continues: TimeNs = 0
+    """The `due` of an earlier outage whose end was never reported. Its recipients get no second message."""
 
     @property
     def of_job(self) -> bool:
-        """Whether it concerns a job."""
         return self.problem not in (Problem.FAULT, Problem.TEST)
 
-    def is_broken(self, at: int | None = None) -> bool:
-        """Whether the job doesn't work, or still did not at an earlier time. A job with an unusual run works."""
-        lasts = not self.ended or (at is not None and at < self.ended)
-        return lasts and self.problem is not Problem.UNUSUAL
+    def is_broken(self, at: TimeNs | None = None) -> bool:
+        """Return whether the job is still broken, now or at the earlier time `at`. An unusual run does not count."""
+        is_ongoing = not self.ended or (at is not None and at < self.ended)
+        return is_ongoing and self.problem is not Problem.UNUSUAL
 
 
 class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Outages of a job that follow each other closely. Times in ns."""
+    """A series of outages of one job that follow each other closely."""
 
-    since: int
-    """When the first one began."""
+    since: TimeNs
+    """When the first outage began."""
     outages: int = 1
     failures: int = 1
     """The number of runs that failed since then."""
@@ -208,48 +208,48 @@ class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The number of all runs since then."""
     longest: int = 0
     """The most runs in a row that failed before the newest outage."""
-    ended: int = 0
-    """Since when the job has stayed well; 0 if it hasn't."""
+    ended: TimeNs = 0
+    """The time since which the job has worked steadily, or 0 if the series is not over."""
     problem: Problem = Problem.FAILED
-    newest: int = 0
+    newest: TimeNs = 0
     """When the newest outage began."""
     streak: int = 1
-    """How many runs failed in it."""
-    failed: int = 0
-    """When the last of them was noticed."""
+    """The number of runs that failed in the newest outage."""
+    failed: TimeNs = 0
+    """When the last of these failures was noticed."""
 
     @property
     def lasts(self) -> bool:
-        """Whether the job flaps: from the third outage on, until it has stayed well."""
+        """Whether the job counts as flapping, which it does from the third outage until the series is over."""
         return self.outages >= 3 and not self.ended
 
 
 class Trend(msgspec.Struct, frozen=True, gc=False):
-    """A job's runs take longer each day: `first` (ns) at the time `since` (ns), and `last` (ns) now."""
+    """A steady growth of a job's run time, from `first` at the time `since` to `last` now."""
 
-    since: int
-    first: int
-    last: int
+    since: TimeNs
+    first: DurationNs
+    last: DurationNs
 
 
 class Occasion(StrEnum):
     """Why a message mentions a job or an alarm."""
 
     NEWS = "news"
-    """It has broken, has become worse, flaps, or works again."""
+    """The job has broken, has become worse, is flapping, or works again."""
     REMINDER = "reminder"
     ESCALATED = "escalated"
-    """Others were told, and nobody has taken it."""
+    """Other recipients were notified, and nobody has acknowledged the failure."""
     UNSILENCED = "unsilenced"
-    """It is still broken after a silence."""
+    """The job is still broken after a silence has ended."""
     RETURNED = "returned"
-    """It is still broken, although somebody had taken it."""
+    """The job is still broken after an acknowledgement has ended."""
     TAKEN = "taken"
-    """Somebody has taken it. Only for channels that keep incidents."""
+    """A user has acknowledged the failure. This is only sent to incident services."""
     CLOSED = "closed"
-    """The job was disabled or deleted while it was broken. Only for channels that keep incidents."""
+    """The job was disabled or deleted while it was broken. This is only sent to incident services."""
 
     @property
     def is_first(self) -> bool:
-        """Whether the receiver may not have heard of the trouble before."""
+        """Whether this may be the recipient's first message about the problem."""
         return self in (Occasion.NEWS, Occasion.ESCALATED)

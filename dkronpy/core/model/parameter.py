@@ -16,9 +16,10 @@ from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, EnvName, List, SpecE
 from dkronpy.core.values.scalars import as_switch, as_text, kind
 
 MAX_LENGTH: Final = 10_000
-"""The most characters in a value."""
-_INTEGER: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
-_NUMBER: Final = re.compile(r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?", re.ASCII)
+_INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
+_NUMBER_PATTERN: Final = re.compile(
+    r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?", re.ASCII
+)
 
 
 class ParameterType(StrEnum):
@@ -31,13 +32,14 @@ class ParameterType(StrEnum):
     """`true` or `false`."""
 
 
-def _read(value: Any, info: ValidationInfo) -> str:
+def _validate_declared_value(value: Any, info: ValidationInfo) -> str:
     """Return the text of a default or a choice. If the parameter's type is invalid, only that error is reported."""
-    type = info.data.get("type", ParameterType.STRING) if "name" in info.data or "type" in info.data else None
-    return "" if type is None else _text(type, value)
+    if "name" not in info.data and "type" not in info.data:
+        return ""
+    return _convert(info.data.get("type", ParameterType.STRING), value)
 
 
-_Value = Annotated[str, BeforeValidator(_read), WithJsonSchema({}, "validation")]
+_Value = Annotated[str, BeforeValidator(_validate_declared_value), WithJsonSchema({}, "validation")]
 
 
 class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
@@ -56,13 +58,13 @@ def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[
     """Return a run's environment, completed with the parameters' defaults."""
     if not parameters:
         return env
-    return {p.name: p.default for p in parameters if p.default is not None} | env
+    return {parameter.name: parameter.default for parameter in parameters if parameter.default is not None} | env
 
 
 def text_of(parameter: Parameter, value: object) -> str:
     """Return the text that a run gets for `value`, which is a string or a JSON value of the parameter's type. Raises
     ValueError that says what is allowed."""
-    text = _text(parameter.type, value)
+    text = _convert(parameter.type, value)
     if parameter.choices and text not in parameter.choices:
         raise ValueError(f"must be one of {', '.join(parameter.choices)}, not {text[:40]!r}")
     return text
@@ -74,30 +76,30 @@ def given(parameters: Sequence[Parameter], values: Mapping[str, object], env: Ma
 
     Raises SpecError that names each missing, unknown or invalid parameter."""
     known = {parameter.name: parameter for parameter in parameters}
-    found, errors = dict(env), list[tuple[str, str]]()
+    run_env, errors = dict(env), list[tuple[str, str]]()
     for name in values:
         if name not in known:
-            there = f"it has {', '.join(known)}" if known else "it has none; pass other variables as env"
-            errors.append((f"parameters.{name[:64]}", f"is not a parameter of the job: {there}"))
+            hint = f"it has {', '.join(known)}" if known else "it has none; pass other variables as env"
+            errors.append((f"parameters.{name[:64]}", f"is not a parameter of the job: {hint}"))
         elif name in env:
             errors.append((f"parameters.{name}", "is also given as env: remove one of them"))
     for name, parameter in known.items():
         field = f"parameters.{name}" if name in values else f"env.{name}"
         try:
             if name in values or name in env:
-                found[name] = text_of(parameter, values[name] if name in values else env[name])
+                run_env[name] = text_of(parameter, values[name] if name in values else env[name])
             elif parameter.default is None:
-                errors.append((f"parameters.{name}", f"is missing: it is {_ARTICLES[parameter.type]}"))
+                errors.append((f"parameters.{name}", f"is missing: it is {_TYPE_DESCRIPTIONS[parameter.type]}"))
         except ValueError as error:
             errors.append((field, str(error)))
     if errors:
         raise SpecError(errors)
-    return found
+    return run_env
 
 
 def faults(parameters: Sequence[Parameter], *, fires: bool, envs: Sequence[Mapping[str, str]]) -> list[tuple[str, str]]:
-    """Return the problems in a job's parameters, as (field, message): duplicate names, invalid defaults, missing
-    defaults if the job `fires` without triggers, and invalid values in the `envs` of its schedules."""
+    """Return (field, message) for duplicate names, invalid or missing defaults, and invalid values in the variables of
+    the job's schedules. A job needs defaults if it also runs without a trigger."""
     errors: list[tuple[str, str]] = []
     names = [parameter.name for parameter in parameters]
     for index, parameter in enumerate(parameters):
@@ -105,78 +107,78 @@ def faults(parameters: Sequence[Parameter], *, fires: bool, envs: Sequence[Mappi
         if parameter.name in names[:index]:
             errors.append((f"{field}.name", f"{parameter.name} appears twice"))
         if parameter.default is not None:
-            _note(errors, f"{field}.default", parameter, parameter.default)
+            _collect_error(errors, f"{field}.default", parameter, parameter.default)
         elif fires:
-            words = "is missing: the job also runs without a trigger, and then uses the defaults"
-            errors.append((f"{field}.default", words))
-        for at, env in enumerate(envs):
+            message = "is missing: the job also runs without a trigger, and then uses the defaults"
+            errors.append((f"{field}.default", message))
+        for position, env in enumerate(envs):
             if parameter.name in env:
-                _note(errors, f"schedules.{at}.env.{parameter.name}", parameter, env[parameter.name])
+                _collect_error(errors, f"schedules.{position}.env.{parameter.name}", parameter, env[parameter.name])
     return errors
 
 
-def _note(errors: list[tuple[str, str]], field: str, parameter: Parameter, value: str) -> None:
+def _collect_error(errors: list[tuple[str, str]], field: str, parameter: Parameter, value: str) -> None:
     try:
         text_of(parameter, value)
     except ValueError as error:
         errors.append((field, str(error)))
 
 
-def _text(type: ParameterType, value: object) -> str:
-    text = _TEXTS[type](value)
+def _convert(type: ParameterType, value: object) -> str:
+    text = _CONVERTERS[type](value)
     if len(text) > MAX_LENGTH:
         raise ValueError(f"is too long: at most {MAX_LENGTH} characters")
     return text
 
 
-def _string(value: object) -> str:
+def _convert_string(value: object) -> str:
     text = as_text(as_placeholder(value))
     if not isinstance(text, str):
         raise ValueError(f"must be a string, not {kind(value)}")
     return check_env_value(text)
 
 
-def _integer(value: object) -> str:
-    if type(value) is int and _INTEGER.fullmatch(text := format(value, "d") if abs(value) < 10**30 else ""):
-        return text
-    if isinstance(value, str) and _INTEGER.fullmatch(value):
+def _convert_integer(value: object) -> str:
+    if type(value) is int and abs(value) < 10**30:
+        return str(value)
+    if isinstance(value, str) and _INTEGER_PATTERN.fullmatch(value):
         return value
-    raise ValueError(f"must be an integer, such as 5, of at most 30 digits, not {_shown(value)}")
+    raise ValueError(f"must be an integer, such as 5, of at most 30 digits, not {_describe(value)}")
 
 
-def _number(value: object) -> str:
+def _convert_number(value: object) -> str:
     if type(value) is int:
-        return _integer(value)
+        return _convert_integer(value)
     if isinstance(value, float) and math.isfinite(value):
         return str(value)
-    if isinstance(value, str) and _NUMBER.fullmatch(value) and math.isfinite(float(value)):
+    if isinstance(value, str) and _NUMBER_PATTERN.fullmatch(value) and math.isfinite(float(value)):
         return value
-    raise ValueError(f"must be a number, such as 5 or 0.25, not {_shown(value)}")
+    raise ValueError(f"must be a number, such as 5 or 0.25, not {_describe(value)}")
 
 
-def _boolean(value: object) -> str:
-    switch = as_switch(value)
-    if isinstance(switch, bool):
-        return "true" if switch else "false"
-    raise ValueError(f"must be true or false, not {_shown(value)}")
+def _convert_boolean(value: object) -> str:
+    boolean = as_switch(value)
+    if isinstance(boolean, bool):
+        return "true" if boolean else "false"
+    raise ValueError(f"must be true or false, not {_describe(value)}")
 
 
-def _shown(value: object) -> str:
-    return repr(value)[:40] if isinstance(value, str | int | float) and not _is_vast(value) else kind(value)
+def _describe(value: object) -> str:
+    return repr(value)[:40] if isinstance(value, str | int | float) and not _is_huge_integer(value) else kind(value)
 
 
-def _is_vast(value: object) -> bool:
-    """Whether this is an integer that is too large for Python to write in decimal."""
+def _is_huge_integer(value: object) -> bool:
+    """Return whether this is an integer that is too large for Python to write in decimal."""
     return isinstance(value, int) and value.bit_length() > 1000
 
 
-_TEXTS: Final[dict[ParameterType, Callable[[object], str]]] = {
-    ParameterType.STRING: _string,
-    ParameterType.INTEGER: _integer,
-    ParameterType.NUMBER: _number,
-    ParameterType.BOOLEAN: _boolean,
+_CONVERTERS: Final[dict[ParameterType, Callable[[object], str]]] = {
+    ParameterType.STRING: _convert_string,
+    ParameterType.INTEGER: _convert_integer,
+    ParameterType.NUMBER: _convert_number,
+    ParameterType.BOOLEAN: _convert_boolean,
 }
-_ARTICLES: Final = {
+_TYPE_DESCRIPTIONS: Final = {
     ParameterType.STRING: "a string",
     ParameterType.INTEGER: "an integer",
     ParameterType.NUMBER: "a number",

@@ -11,25 +11,25 @@ from dkronpy.core.options import executors, hidden_options
 from dkronpy.core.values.environment import OPTIONS
 from dkronpy.core.values.passwords import HINT, contains_password, is_password
 
-_READABLE: Final = "seems to have a password or key in plain text, which everybody who sees the job can read"
-_STORED: Final = "is hidden, but the store and its backups have it in plain text"
+_READABLE_WARNING: Final = "seems to have a password or key in plain text, which everybody who sees the job can read"
+_STORED_WARNING: Final = "is hidden, but the store and its backups have it in plain text"
 
 
 def plain_secrets(job: Job) -> Iterator[tuple[str, str]]:
-    """Yield each as (field, message with the fix). No message has a value."""
+    """Yield a (field, warning) pair for each secret in plain text. The warnings never contain the secret."""
     config = job.executor_config
     hidden = hidden_options.of_executor(job.executor, config)
     for option in hidden:
-        yield f"executor_config.{option}", f"{_STORED}: {_fix(job, option)}"
+        yield f"executor_config.{option}", f"{_STORED_WARNING}: {_suggest_fix(job, option)}"
     for option, text in config.items():
         if option not in hidden and HINT.search(f"{option} {text}".lower()):
-            yield from ((f"executor_config.{option}", message) for message in _in_option(job, option, text))
+            yield from ((f"executor_config.{option}", message) for message in _check_executor_option(job, option, text))
     for index, entry in enumerate(job.schedules):
-        for name in _revealing(entry.env):
-            yield f"schedules.{index}.env.{name}", f"{_READABLE}: {_fix(job, name)}"
+        for name in _names_with_passwords(entry.env):
+            yield f"schedules.{index}.env.{name}", f"{_READABLE_WARNING}: {_suggest_fix(job, name)}"
     for index, parameter in enumerate(job.parameters):
-        for name in _revealing({parameter.name: parameter.default or ""}):
-            yield f"parameters.{index}.default", f"{_READABLE}: {_fix(job, name)}"
+        for name in _names_with_passwords({parameter.name: parameter.default or ""}):
+            yield f"parameters.{index}.default", f"{_READABLE_WARNING}: {_suggest_fix(job, name)}"
     for processor, options in job.processors.items():
         hidden = hidden_options.of_processor(processor, options)
         fix = "processors can't use what dkron secret set stores, so " + (
@@ -37,31 +37,34 @@ def plain_secrets(job: Job) -> Iterator[tuple[str, str]]:
             if processor == "elasticsearch"
             else "keep it in a file on the servers if the processor can read one"
         )
-        for option in dict.fromkeys((*hidden, *_revealing(options))):
-            yield f"processors.{processor}.{option}", f"{_STORED if option in hidden else _READABLE}: {fix}"
+        for option in dict.fromkeys((*hidden, *_names_with_passwords(options))):
+            warning = _STORED_WARNING if option in hidden else _READABLE_WARNING
+            yield f"processors.{processor}.{option}", f"{warning}: {fix}"
 
 
-def _in_option(job: Job, option: str, text: str) -> Iterator[str]:
-    """Yield the messages about an option of the executor. Variables and headers get one each."""
+def _check_executor_option(job: Job, option: str, text: str) -> Iterator[str]:
+    """Yield the warnings about one option. Each variable or header in the option gets its own warning."""
     executor = executors.find(job.executor)
     value: object = None if executor is None else executor.read("", {option: text})[0].get(option)
     if option == "headers" and isinstance(value, tuple):
         lines = cast("tuple[str, ...]", value)
         value = {name.strip(): rest for name, _, rest in (line.partition(":") for line in lines)}
     if isinstance(value, dict):
-        yield from (f"{name[:80]} {_READABLE}: {_fix(job, name)}" for name in _revealing(value))
-    elif _revealing({option: text}):
+        for name in _names_with_passwords(value):
+            yield f"{name[:80]} {_READABLE_WARNING}: {_suggest_fix(job, name)}"
+    elif _names_with_passwords({option: text}):
         if option in OPTIONS.get(job.executor, (option,)):
-            yield f"{_READABLE}: {_fix(job, option)}"
+            yield f"{_READABLE_WARNING}: {_suggest_fix(job, option)}"
         else:
-            places = " or ".join(OPTIONS[job.executor])
-            yield f"{_READABLE}: {_fix(job, 'password', f'in {places}')}" if places else f"{_READABLE}: remove it"
+            alternatives = " or ".join(OPTIONS[job.executor])
+            fix = _suggest_fix(job, "password", f"in {alternatives}") if alternatives else "remove it"
+            yield f"{_READABLE_WARNING}: {fix}"
 
 
-def _revealing(values: Mapping[str, str]) -> list[str]:
+def _names_with_passwords(values: Mapping[str, str]) -> list[str]:
     return [name for name, text in values.items() if is_password(name, text) or contains_password(text)]
 
 
-def _fix(job: Job, what: str, where: str = "in its place") -> str:
-    name = name_for(f"{job.name}-{what}")
+def _suggest_fix(job: Job, name_suffix: str, where: str = "in its place") -> str:
+    name = name_for(f"{job.name}-{name_suffix}")
     return f"store it with dkron secret set {name}, and write {{{{secret: {name}}}}} {where}"

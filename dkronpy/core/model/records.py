@@ -1,7 +1,11 @@
-"""Small records in the store."""
+"""The store's small records: the leader's progress and lease, cluster settings, and users' requests to the leader.
+
+A fire is a time at which a job is due. It is decided once the leader has committed whether it runs. Unless noted
+otherwise, `since` or `at` is when a record was written, and `by` is the user who wrote it."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final
 
@@ -10,45 +14,44 @@ import msgspec
 from dkronpy.core.model.runs.execution import Execution, Origin, ParentRun, Trigger
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
-
-# ---- Small records in the store: the leader's cursor, epoch and lease, pauses, triggers, settings and groups.
+from dkronpy.core.values.units import TimeNs
 
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A backlog behind the cursor: the fires after (start, job) and up to `to`. It is decided job by job, and each
-    job's state says how far. A leader that takes over after an outage creates a sweep, so that new fires do not have to
-    wait."""
+    """A backlog of undecided fires behind the cursor, from after the position (`start`, `job`) up to the time `to`.
 
-    start: int
+    A leader that takes over after downtime creates a sweep, so that new fires need not wait for old ones. It works
+    through the sweep job by job, and records its progress in `JobState.decided`."""
+
+    start: TimeNs
     job: str
-    to: int
+    to: TimeNs
 
 
 class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Every fire up to (time, job) is decided, except those in `sweeps` and those of jobs with edits that the leader
-    has not adopted.
+    """The leader's position in the sequence of all fires, which is ordered by time and then by job name.
 
-    `commit` counts the leader's commits. Each commit writes this record. So the number shows whether a commit that
-    timed out took effect.
+    Every fire up to (`time`, `job`) is decided, except fires in `sweeps` and fires of jobs with edits that the leader
+    has not processed yet."""
 
-    Every message about an outage that was due up to `notified` (ns) has become a notification."""
-
-    time: int
+    time: TimeNs
     job: str = ""
     commit: int = 0
+    """Every commit of a leader increments this number, so it shows whether a commit that timed out took effect."""
     sweeps: tuple[Sweep, ...] = ()
-    notified: int = 0
+    notified: TimeNs = 0
+    """Notifications exist for all outage messages that were due up to this time."""
 
-    def after(self, job: str) -> int:
-        """Return the last time (ns) at which a fire of this job is behind the cursor."""
+    def after(self, job: str) -> TimeNs:
+        """Return the time up to which the cursor covers the fires of this job."""
         return self.time if job <= self.job else self.time - 1
 
 
 class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The cluster-wide pause. Fires in (since, until] are skipped. While it lasts, `until` is 0."""
 
-    since: int
-    until: int = 0
+    since: TimeNs
+    until: TimeNs = 0
     reason: str = ""
     by: str = ""
     restored: bool = False
@@ -56,16 +59,15 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def holds(self) -> bool:
-        """Whether scheduling is paused now."""
         return self.since > 0 and not self.until
 
-    def covers(self, time: int) -> bool:
-        """Whether a fire at this time (ns) is skipped."""
+    def covers(self, time: TimeNs) -> bool:
+        """Return whether a fire at this time is skipped."""
         return (self.restored or self.since < time) and (not self.until or time <= self.until)
 
     @property
     def trial(self) -> bool:
-        """Whether a backup is being tried out: nothing that it holds may start, and nobody is notified."""
+        """Whether a restored backup is being tried out. None of its runs may start, and nobody is notified."""
         return self.restored and self.holds
 
 
@@ -77,32 +79,32 @@ class WrittenSettings(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class ClusterSettings(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Settings of the whole cluster. `env` is part of every run's environment. `since` in ns.
+    """Settings of the whole cluster. `env` is part of every run's environment.
 
     The time zone has a record of its own, because 0.2.0 would drop it from this one."""
 
     env: dict[str, str] = {}
-    since: int = 0
+    since: TimeNs = 0
     by: str = ""
 
 
 class Drain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A drained node; `since` in ns."""
+    """Marks a node as drained: it is out of service, and the tags of jobs no longer select it."""
 
-    since: int
+    since: TimeNs
     by: str = ""
 
 
 class Epoch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The current epoch: its number, the leader, and when (ns) it claimed the lead. Only a claim changes it."""
+    """The current term of leadership: its number, the leader's name, and when that server claimed the lead."""
 
     epoch: int
     node: str
-    claimed: int
+    claimed: TimeNs
 
 
 LEASE: Final = 5.0
-"""Seconds without a renewal after which the lease has expired."""
+"""The lease expires if the leader has not renewed it for this long."""
 
 
 class Lease(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -115,16 +117,16 @@ class Lease(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A stored request to run a job. Its key contains the job and the group.
+    """A stored request to run a job. Its key contains the job and the run's id.
 
-    `at` (ns) is when to run, and `asked` (ns) is when that was requested; 0 means at the same time. The other fields
-    are those of `Origin`."""
+    `at` is when to run. `asked` is when the run was requested, or 0 if that equals `at`. The class `TriggerOrigin`
+    describes the other fields."""
 
-    at: int
+    at: TimeNs
     kind: Trigger = Trigger.MANUAL
     by: str = ""
     env: dict[str, str] = {}
-    asked: int = 0
+    asked: TimeNs = 0
     type: str = ""
     description: str = ""
     data: str = ""
@@ -136,8 +138,7 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return 0 < self.asked < self.at
 
     @property
-    def since(self) -> int:
-        """When (ns) it was requested."""
+    def since(self) -> TimeNs:
         return self.asked or self.at
 
     @property
@@ -147,19 +148,19 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A stored request to end an execution. Its key names the execution. `at` in ns."""
+    """A stored request to end an execution. Its key names the execution."""
 
-    at: int
+    at: TimeNs
     by: str = ""
 
 
 class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A cluster-wide limit on the runs in flight of all jobs that name the group. A group without a definition allows
-    one run. `since` in ns."""
+    one run."""
 
     max: int = 1
     description: str = ""
-    since: int = 0
+    since: TimeNs = 0
     by: str = ""
     source: str = ""
     """The directory on the servers that defines the group; empty if there is none. Only its files can change it."""
@@ -167,16 +168,20 @@ class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     """The directory from which the group was removed at `since`; empty if there is none."""
 
 
-class Clear(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A stored request to delete a job's history up to the group `until` (ns), and to reset its counters."""
+UNDEFINED = ConcurrencyGroup().max
+"""How many runs a concurrency group allows if jobs name it but it isn't defined."""
 
-    until: int
+
+class Clear(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A stored request to delete a job's runs up to the time `until` from the history, and to reset its counters."""
+
+    until: TimeNs
     by: str = ""
 
 
 class ImportedRuns(msgspec.Struct, frozen=True, gc=False):
-    """A stored request to count runs of another system in a job's figures, in the order in which they ended. The
-    executions lack what is not counted."""
+    """A stored request to add runs from another scheduler to a job's statistics. The executions are ordered by their
+    end, and have only the fields that the statistics need."""
 
     executions: tuple[Execution, ...]
 
@@ -192,8 +197,8 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     children: tuple[str, ...] = ()
     """The dependent jobs that the leader has not handled yet. Until it has, the record stays in the store."""
     reports_sent: tuple[int, ...] = ()
-    """The places in `executions` of those whose reports were delivered or given up. The next leader doesn't repeat
-    them. The record is not written for this alone, so a few may be missing."""
+    """The indexes of the `executions` whose reports were delivered or given up, so that the next leader doesn't repeat
+    them. The record is not rewritten for this field alone, so a few indexes may be missing."""
 
     def unpacked(self) -> tuple[Execution, ...]:
         """Return the executions, each with the run's `env` and `origin`."""
@@ -204,8 +209,8 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 # ---- Backfills: requests to run fires of the past, and their progress.
 
+# All fires of a backfill must fit into one record.
 MAX_FIRES: Final = 10_000
-"""The most fires in one backfill: they are stored in one record."""
 
 
 class BackfillPolicy(StrEnum):
@@ -222,52 +227,57 @@ class BackfillPolicy(StrEnum):
 class Backfill(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The newest backfill of a job, as requested. Only cancelling changes it.
 
-    `since` (ns) is when it was requested, and identifies it. If that is before the job was created, it belongs to a
+    `since` is when it was requested, and identifies it. If that is before the job was created, it belongs to a
     deleted job of the same name. The requested range is (`start`, `end`]."""
 
-    since: int
+    since: TimeNs
     by: str
-    start: int
-    end: int
+    start: TimeNs
+    end: TimeNs
     policy: BackfillPolicy
     parallel: int
-    fires: tuple[int, ...]
+    fires: tuple[TimeNs, ...]
     """The fires to run, oldest first."""
-    before: tuple[tuple[int, int], ...] = ()
+    before: tuple[tuple[TimeNs, TimeNs], ...] = ()
     """Ranges of fires (first, last) that earlier backfills of the job have run, oldest first."""
-    cancelled: int = 0
+    cancelled: TimeNs = 0
     cancelled_by: str = ""
 
-    def ranges(self, started: int) -> tuple[tuple[int, int], ...]:
-        """Return `before` together with the fires that this backfill has `started`."""
+    def ranges(self, started: int) -> tuple[tuple[TimeNs, TimeNs], ...]:
+        """Return the ranges in `before`, merged with the first `started` fires of this backfill."""
         ranges = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
-        merged: list[tuple[int, int]] = []
-        for first, last in sorted(ranges):
-            if merged and first <= merged[-1][1]:
-                merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
-            else:
-                merged.append((first, last))
-        return tuple(merged)
+        return merge_ranges(ranges)
+
+
+def merge_ranges(ranges: Iterable[tuple[int, int]], gap: int = 0) -> tuple[tuple[int, int], ...]:
+    """Sort (first, last) ranges, drop reversed ranges, and merge ranges that overlap or are at most `gap` apart."""
+    merged: list[tuple[int, int]] = []
+    for first, last in sorted(ranges):
+        if merged and first <= merged[-1][1] + gap:
+            merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
+        elif first <= last:
+            merged.append((first, last))
+    return tuple(merged)
 
 
 class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The progress of the backfill with this `since`. `started` counts the fires whose runs have been started. `ended`
-    (ns) is when the last run ended; 0 until then."""
+    is when the last run ended, or 0 until then."""
 
-    since: int
+    since: TimeNs
     started: int = 0
-    ended: int = 0
+    ended: TimeNs = 0
 
 
 # ---- What a request with an Idempotency-Key has done.
 
 
 class Deed(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What is needed to answer a request again. It holds no secrets."""
+    """The effect of a request, from which the response can be rebuilt when a client retries. It holds no secrets."""
 
     job: str = ""
     id: str = ""
-    """Of the run, backfill, link or silence that the request has made."""
+    """The id of the run, backfill, link or silence that the request created."""
     created: bool = False
     """Whether the job is new."""
     left_out: dict[str, int] = {}
@@ -275,8 +285,8 @@ class Deed(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Receipt(msgspec.Struct, frozen=True, gc=False):
-    """The request with this `digest` was carried out `at` a time (ns)."""
+    """The proof that the request with this `digest` was carried out. `deed` is its effect."""
 
     digest: str
-    at: int
+    at: TimeNs
     deed: Deed

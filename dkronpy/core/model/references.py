@@ -1,4 +1,4 @@
-"""What a job relies on besides its own definition."""
+"""Lists the calendars, notification channels and secrets that a job refers to."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ class Reference(NamedTuple):
 
 
 MAIL_SERVER: Final = Reference("mail")
-_ADDRESS: Final = Reference("address")
-"""The address of an owner who is to be told, but has none."""
+_MISSING_OWNER_ADDRESS: Final = Reference("address")
+"""The reference of a job that notifies its owner but has no `owner_email`."""
 
 
 def references(job: Job) -> set[Reference]:
-    owner = MAIL_SERVER if job.owner_email else _ADDRESS
+    owner = MAIL_SERVER if job.owner_email else _MISSING_OWNER_ADDRESS
     return {
         *[owner if name == OWNER else Reference("channel", name) for name in job.notify.channels],
         *[Reference("secret", name) for _, name in used_by(job)],
@@ -31,5 +31,4 @@ def references(job: Job) -> set[Reference]:
 
 
 def no_channel(name: str) -> str:
-    """Return the message for a channel that does not exist."""
     return f"there is no channel {name!r}: dkron channel set {name} creates it"

@@ -1,4 +1,4 @@
-"""The bodies of requests to the API."""
+"""The bodies of API requests that are not stored as they are, and their conversion to stored records."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from dkronpy.core.values.fields import (
     validated,
 )
 from dkronpy.core.values.scalars import as_json
-from dkronpy.core.values.units import SECOND, parse_duration
+from dkronpy.core.values.units import SECOND, TimeNs, parse_duration
 
 # ---- The body of a request that says where jobs without tags run.
 
@@ -56,8 +56,9 @@ class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
-    """Jobs, each of which is checked by itself. After a dry run, the client will write the `calendars` (also checked by
-    themselves), `channels` and `secrets` before the jobs that name them."""
+    """Jobs to create or change. Each job and calendar is validated separately later, so they are untyped here.
+
+    A dry run assumes that `calendars`, `channels` and `secrets` exist, because the client will write them first."""
 
     jobs: List[Any]
     dry_run: bool = False
@@ -88,7 +89,7 @@ class Counters(Document, frozen=True, gc=False, omit_defaults=True):
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
-        """Leave out Dkron's statuses that are no results."""
+        """Drop the statuses of Dkron that don't describe a finished run."""
         match data:
             case {"status": "running" | "untriggered"}:
                 return {**data, "status": None}
@@ -104,14 +105,12 @@ def parse_counters(data: object) -> JobState:
 # ---- Finished executions from another system, as users add them to a job's history.
 
 MAX_OUTPUT: Final = 1 << 20
-"""The most bytes of output in one request. Longer output comes in parts."""
 MAX_DATA: Final = 100_000
-"""The most bytes of `trigger_data` and of `return_data`, as JSON."""
+"""The limit for each of `trigger_data` and `return_data`."""
 ENDED: Final = frozenset(state for state in State if state.final and state.ran)
-"""The states of executions that can be added."""
 
-_Run = Annotated[int, Field(ge=1, lt=2**63)]
-_Place = Annotated[int, Field(ge=0, lt=2**50)]
+_RunId = Annotated[int, Field(ge=1, lt=2**63)]
+_ByteCount = Annotated[int, Field(ge=0, lt=2**50)]
 
 
 def _check_data(value: Any) -> Any:
@@ -127,15 +126,15 @@ def _check_digest(text: str) -> str:
 
 
 class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
-    """One execution, with the field names that Dkron and dkronpy use in their responses. `run_id` is the `group` as
-    text. It wins, because some programs round large numbers.
+    """An execution to import, with the field names that Dkron and dkronpy use in their responses. `run_id` is the
+    `group` as text, and takes precedence because some JSON libraries round large numbers.
 
-    Without a `state`, the field `success` decides between `success` and `failed`, and an execution that has not
-    finished is `lost`. Output that is not UTF-8 is written in base64. Output of more than `MAX_OUTPUT` bytes comes in
-    parts: each with the whole execution, its `output_offset`, and the size and the digest of all parts together."""
+    Without a `state`, the field `success` decides between `success` and `failed`, and an unfinished execution is
+    `lost`. Output that is not UTF-8 is written in base64. Long output comes in several requests, each with the whole
+    execution, its `output_offset`, and the size and the digest of the complete output."""
 
-    group: _Run = 0
-    run_id: _Run = 0
+    group: _RunId = 0
+    run_id: _RunId = 0
     attempt: Annotated[int, Field(ge=1, lt=10**9)] = 1
     node_name: Text = ""
     state: Annotated[State | None, CHOICE] = None
@@ -145,7 +144,7 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
     exit_code: int | None = None
     error: Value = ""
     fire_time: Time = None
-    """When it was due. Default: the time of the group."""
+    """When the run was due. The default is `group`, read as a time."""
     external_id: Text = ""
     """The id that the run has in the other system."""
     trigger: Annotated[Trigger, CHOICE] = Trigger.SCHEDULE
@@ -156,8 +155,8 @@ class ExecutionSpec(Document, frozen=True, gc=False, omit_defaults=True):
     return_data: Annotated[Any, AfterValidator(_check_data)] = None
     output: str = ""
     output_base64: str = ""
-    output_offset: _Place = 0
-    output_size: _Place | None = None
+    output_offset: _ByteCount = 0
+    output_size: _ByteCount | None = None
     output_sha256: Annotated[str, AfterValidator(_check_digest)] = ""
 
     def check(self) -> None:
@@ -175,15 +174,17 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
     group = spec.run_id or spec.group
     if not group:
         raise SpecError([("group", "is missing: write the time when the run was due, in ns since 1970")])
-    output = _output(spec)
+    output = _decode_output(spec)
     end = spec.output_offset + len(output)
     size = end if spec.output_size is None else spec.output_size
     if size < end:
         raise SpecError([("output_size", f"is {size}, but the output has at least {end} bytes")])
     state = spec.state
-    if state is None:
-        state = State.LOST if spec.finished_at is None else State.SUCCESS if spec.success else State.FAILED
-    lost = "it had not ended when it was imported" if state is State.LOST else ""
+    if state is None and spec.finished_at is None:
+        state = State.LOST
+    elif state is None:
+        state = State.SUCCESS if spec.success else State.FAILED
+    default_error = "it had not ended when it was imported" if state is State.LOST else ""
     execution = Execution(
         job=job,
         group=group,
@@ -196,9 +197,9 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
         started=spec.started_at,
         finished=spec.finished_at,
         exit_code=spec.exit_code,
-        error=spec.error or lost,
+        error=spec.error or default_error,
         env=spec.env,
-        origin=_origin(spec),
+        origin=_build_origin(spec),
         output_size=size,
         output_sha256=hashlib.sha256(output).hexdigest() if len(output) == size else spec.output_sha256,
         return_data="" if spec.return_data is None else as_json(spec.return_data),
@@ -207,7 +208,7 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
     return execution, OutputChunk(*execution.key, spec.output_offset, output) if output else None
 
 
-def _origin(spec: ExecutionSpec) -> Origin | None:
+def _build_origin(spec: ExecutionSpec) -> Origin | None:
     """Return the details of the trigger; None if none are given."""
     if not (spec.trigger_type or spec.trigger_description or spec.trigger_data):
         return None
@@ -215,7 +216,7 @@ def _origin(spec: ExecutionSpec) -> Origin | None:
     return Origin(type=spec.trigger_type, description=spec.trigger_description, data=data)
 
 
-def _output(spec: ExecutionSpec) -> bytes:
+def _decode_output(spec: ExecutionSpec) -> bytes:
     if spec.output and spec.output_base64:
         raise SpecError([("output_base64", "can't be combined with output: keep one of them")])
     try:
@@ -230,24 +231,24 @@ def _output(spec: ExecutionSpec) -> bytes:
 
 # ---- The body of a request in which a host reports a run.
 
-_ID: Final = re.compile(r"[A-Za-z0-9-]{1,64}")
+_RUN_ID_PATTERN: Final = re.compile(r"[A-Za-z0-9-]{1,64}")
 
 
 def is_run_id(text: str) -> bool:
-    """Whether a host may give this id to a run."""
-    return _ID.fullmatch(text) is not None
+    """Return whether the text is a valid id for an external run."""
+    return _RUN_ID_PATTERN.fullmatch(text) is not None
 
 
-def _host(name: str) -> str:
+def _validate_host(name: str) -> str:
     if not name.isprintable() or " " in name or "/" in name:
         raise ValueError("must be a host name, without spaces and slashes")
     return name
 
 
 class RunSpec(Document, frozen=True, gc=False, omit_defaults=True):
-    """A run as its host describes it. Times in ns, by the host's clock."""
+    """A run that another scheduler started, as its host reports it. Times follow the host's clock."""
 
-    host: Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_host)]
+    host: Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_validate_host)]
     started_at: Time = None
     finished_at: Time = None
     exit_code: Annotated[int | None, Field(ge=-(2**31), lt=2**32)] = None
@@ -267,7 +268,7 @@ class RunSpec(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def usage(self) -> Usage | None:
-        """What it has used; None if that is unknown."""
+        """The resources that the run has used, or None if the host did not report them."""
         return None if self.cpu_seconds is None else Usage(round(self.cpu_seconds * SECOND), self.max_memory)
 
 
@@ -290,25 +291,23 @@ class TokenSpec(Document, frozen=True, gc=False, omit_defaults=True):
         if self.expires_in is not None and self.expires_in < SECOND:
             raise ValueError("expires_in must be at least 1s")
 
-    def expires(self, now: int) -> int:
-        """Return when the token expires (ns); 0: never."""
+    def expires(self, now: TimeNs) -> TimeNs:
+        """Return when a token created at `now` expires, or 0 if it never does."""
         return self.expires_at or (0 if self.expires_in is None else now + self.expires_in)
 
 
 # ---- The bodies of requests to run a job, and of requests for signed links that run it.
 
 MAX_ENV: Final = 64_000
-"""The most bytes in the environment given with a trigger."""
 PAST: Final = 60 * SECOND
-"""A requested time that is at most this long ago (ns) means now, because clocks differ."""
+"""A requested time that is at most this long ago means now, because clocks differ."""
 LINK_VALID: Final = parse_duration("7d")
-"""How long (ns) a link is valid by default."""
 
 Type = Annotated[str, Field(max_length=100), AfterValidator(check_env_value)]
 
 
 class TriggerSpec(Document, frozen=True, gc=False, omit_defaults=True):
-    """A request to run a job; `at` in ns, None for now."""
+    """A request to run a job at the time `at`, or now if that is None."""
 
     at: Time = None
     type: Type = ""
@@ -333,7 +332,7 @@ class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
 def parse_trigger(data: object) -> TriggerSpec:
     """Read a request from a decoded JSON object. Raises SpecError."""
     spec = validated(TriggerSpec, data)
-    _check_size(spec.env)
+    _check_env_size(spec.env)
     return spec
 
 
@@ -345,7 +344,7 @@ def given_with(usable: Container[str], parameters: Sequence[Parameter], spec: Tr
     return env
 
 
-def _check_size(env: dict[str, str]) -> None:
+def _check_env_size(env: dict[str, str]) -> None:
     if sum(len(name) + len(value.encode()) for name, value in env.items()) > MAX_ENV:
         raise SpecError([("env", f"is too large: at most {MAX_ENV} bytes")])
 
@@ -354,20 +353,19 @@ def to_trigger(
     spec: TriggerSpec,
     parameters: Sequence[Parameter],
     *,
-    now: int,
+    now: TimeNs,
     by: str,
     kind: Trigger = Trigger.MANUAL,
     data: str = "",
     past: bool = False,
     usable: Container[str] = (),
 ) -> TriggerRecord:
-    """Return the record of a request made at `now` (ns) for a job with these parameters. With `past`, the requested
-    time may be long ago, and is kept as the time when the run was due. The environment may only name the `usable`
-    secrets.
+    """Convert a request to run a job with these parameters to the record that is stored.
 
-    Raises SpecError for values that do not match the parameters, and for a time in the past."""
+    Raises SpecError for values that don't match the parameters, for secrets outside `usable_secrets`, and for a time in
+    the past. With `allow_past`, such a time is instead kept as the time when the run was due."""
     env = given_with(usable, parameters, spec)
-    _check_size(env)
+    _check_env_size(env)
     at = now if spec.at is None else spec.at
     if at < now - PAST and not past:
         raise SpecError([("at", "is in the past: write a later time, or leave it out to run now")])

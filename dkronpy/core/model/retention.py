@@ -13,15 +13,15 @@ from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapVa
 
 from dkronpy.core.values.document import Document, Shown
 from dkronpy.core.values.fields import Duration, Size
-from dkronpy.core.values.units import format_duration, format_size
+from dkronpy.core.values.units import DurationNs, format_duration, format_size
 
 NO_LIMIT: Final = 1 << 62
-"""An age (ns) or a size (bytes) that nothing reaches. Its sum with a time still fits into 64 bits."""
+"""Stands for `none` as nanoseconds or bytes. Its sum with a time still fits into 64 bits."""
 MOST_RUNS: Final = 10**9
-"""More runs than any history can hold of a job."""
+"""Stands for `none` as a number of runs."""
 
 
-def _or_none(no_limit: int) -> WrapValidator:
+def _accept_none(no_limit: int) -> WrapValidator:
     """Read `none` as the number `no_limit`, and reject 0."""
 
     def read(value: Any, parse: ValidatorFunctionWrapHandler) -> int:
@@ -34,15 +34,15 @@ def _or_none(no_limit: int) -> WrapValidator:
     return WrapValidator(read)
 
 
-def _runs_text(count: int) -> int:
+def _format_runs(count: int) -> int:
     return count or MOST_RUNS
 
 
-def _age_text(ns: int) -> str:
+def _format_age(ns: DurationNs) -> str:
     return "none" if ns in (0, NO_LIMIT) else format_duration(ns)
 
 
-def _size_text(size: int) -> str:
+def _format_size_limit(size: int) -> str:
     return "none" if size in (0, NO_LIMIT) else format_size(size)
 
 
@@ -50,10 +50,14 @@ _RUNS_SCHEMA: Final = {
     "anyOf": [{"type": "integer", "minimum": 1, "maximum": MOST_RUNS}, {"type": "string", "enum": ["none"]}]
 }
 _Runs = Annotated[
-    int, Field(ge=1, le=MOST_RUNS), _or_none(MOST_RUNS), Shown(_runs_text), WithJsonSchema(_RUNS_SCHEMA, "validation")
+    int,
+    Field(ge=1, le=MOST_RUNS),
+    _accept_none(MOST_RUNS),
+    Shown(_format_runs),
+    WithJsonSchema(_RUNS_SCHEMA, "validation"),
 ]
-_Age = Annotated[Duration, _or_none(NO_LIMIT), Shown(_age_text)]
-_Size = Annotated[Size, _or_none(NO_LIMIT), Shown(_size_text)]
+_Age = Annotated[Duration, _accept_none(NO_LIMIT), Shown(_format_age)]
+_Size = Annotated[Size, _accept_none(NO_LIMIT), Shown(_format_size_limit)]
 
 
 class Kept(Document, frozen=True, gc=False, omit_defaults=True):
@@ -74,8 +78,7 @@ class Kept(Document, frozen=True, gc=False, omit_defaults=True):
 _NO_LIMITS: Final = Kept(MOST_RUNS, NO_LIMIT, NO_LIMIT, MOST_RUNS, NO_LIMIT, NO_LIMIT)
 
 
-def limits(kept: Kept) -> dict[str, int]:
-    """Return the limits that the job sets itself, under the field names of
-    `dkronpy.storage.history.contract.Retention`."""
-    fields = msgspec.structs.asdict(kept)
+def limits(retention: Kept) -> dict[str, int]:
+    """Return the limits that a job sets itself, by field name. They override the servers' retention settings."""
+    fields = msgspec.structs.asdict(retention)
     return {name: value or getattr(_NO_LIMITS, name) for name, value in fields.items() if value is not None}

@@ -18,9 +18,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
 
 MAX_FOUND: Final = 50
-"""The most unknown fields that are reported for one object."""
-_LONGEST: Final = 64
-"""How many characters of an unknown field are shown."""
+_MAX_FIELD_NAME_CHARS: Final = 64
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
     "after": ("depends_on",),
     "annotations": ("metadata",),
@@ -82,148 +80,154 @@ _OPPOSITES: Final = {
         ("sslverify", "tlsverify", "tlsverifypeer", "verify", "verifypeer", "verifytls"), "tlsNoVerifyPeer"
     ),
 }
-"""Other names of switches that mean the opposite of ours."""
+"""Other systems' names for boolean fields that mean the opposite of ours."""
 
 
 def unknown_fields(
     record: type[Document], data: object, ignored: Collection[str] = frozenset()
 ) -> list[tuple[str, str]]:
-    """Return the fields of a decoded object that the record doesn't have, at every level, as (path, message with what
-    was meant). For a job, these include the options of its executor and processors. The object itself may also have the
-    `ignored` fields."""
+    """Return (path, message with a suggestion) for each field of a decoded object, at any depth, that the record type
+    doesn't have. For a job, this includes the options of its executor and processors. The `ignored` fields are allowed
+    at the top level."""
     if not isinstance(data, dict):
         return []
     fields: dict[Any, Any] = data
-    names = _form(record)[0]
+    names = _inspect_record(record)[0]
     if not fields.keys() <= names:
         fields = {key: fields[key] for key in fields if key in names or key not in ignored}
-    return list(islice(_unknown(record, fields, "", ()), MAX_FOUND))
+    return list(islice(_check_object(record, fields, "", ()), MAX_FOUND))
 
 
 def check_names(data: Mapping[str, object], known: Collection[str]) -> None:
-    """Raise SpecError if one of the known fields is missing, but is given under another name, such as `until` for `to`.
-    For requests in which its default does harm."""
-    names = {_plain(name): name for name in known if name not in data}
-    pairs = ((key, names.get(ours)) for key in data if key not in known for ours in _OTHER_NAMES.get(_plain(key), ()))
-    if errors := [(key, f"unknown field; did you mean {ours}?") for key, ours in pairs if ours]:
+    """Raise SpecError if a known field is missing but a synonym is given, such as `until` for `to`. Use this for
+    requests in which falling back to the field's default would do harm."""
+    names = {_normalize(name): name for name in known if name not in data}
+    errors: list[tuple[str, str]] = []
+    for key in data:
+        synonyms = () if key in known else _NORMALIZED_SYNONYMS.get(_normalize(key), ())
+        errors += [(key, f"unknown field; did you mean {names[name]}?") for name in synonyms if name in names]
+    if errors:
         raise SpecError(errors)
 
 
 def suggested_field(name: str, known: Collection[str]) -> str:
     """Return the known field that a misspelt one probably means; empty if none is close. Known fields may be paths."""
-    names = {_plain(path.rpartition(".")[2]): path for path in reversed([*known])}
+    names = {_normalize(path.rpartition(".")[2]): path for path in reversed([*known])}
     words = [word for word in re.split(r"[\W_]+", name) if word]
-    wanted = _plain(name)
-    for guess in (wanted, *_OTHER_NAMES.get(wanted, ()), *(_plain(word) for word in words[:0:-1])):
+    normalized = _normalize(name)
+    for guess in (normalized, *_NORMALIZED_SYNONYMS.get(normalized, ()), *(_normalize(word) for word in words[:0:-1])):
         if guess in names:
             return names[guess]
-    return next((names[close] for close in get_close_matches(wanted, names, 1)), "")
+    return next((names[close] for close in get_close_matches(normalized, names, 1)), "")
 
 
-def _plain(name: str) -> str:
+def _normalize(name: str) -> str:
     """Return the name without what differs between `time_zone`, `timeZone` and `timezone`."""
-    return re.sub(r"[\W_]+", "", name[:_LONGEST]).lower()
+    return re.sub(r"[\W_]+", "", name[:_MAX_FIELD_NAME_CHARS]).lower()
 
 
-_OTHER_NAMES: Final = {_plain(name): tuple(map(_plain, ours)) for name, ours in _SYNONYMS.items()}
+_NORMALIZED_SYNONYMS: Final = {_normalize(name): tuple(map(_normalize, fields)) for name, fields in _SYNONYMS.items()}
 
 
-def _unknown(
-    record: type[Document], data: dict[Any, Any], path: str, outer: Collection[str]
+def _check_object(
+    record: type[Document], data: dict[Any, Any], path: str, top_level: Collection[str]
 ) -> Iterator[tuple[str, str]]:
-    names, records = _form(record)
+    names, records = _inspect_record(record)
     if not data.keys() <= names:
-        inner = [f"{name}.{field}" for name in _single(record) for field in sorted(_form(records[name])[0])]
+        inner: list[str] = []
+        for name in _single_record_fields(record):
+            inner += [f"{name}.{field}" for field in sorted(_inspect_record(records[name])[0])]
         if record is Job:
             inner = [
-                f"executor_config.{option}" for option in _executor_options(_described(data.get("executor")))
+                f"executor_config.{option}" for option in _executor_options(_find_executor(data.get("executor")))
             ] + inner
-        yield from _problems(data, names, path, inner, outer)
-    for name, inside in records.items():
+        yield from _check_keys(data, names, path, inner, top_level)
+    for name, nested_type in records.items():
         if name not in data:
             continue
-        value = inside.expanded(data[name])
+        value = nested_type.expanded(data[name])
         if isinstance(value, dict):
-            yield from _unknown(inside, cast("dict[Any, Any]", value), f"{path}{name}.", outer or names)
+            yield from _check_object(nested_type, cast("dict[Any, Any]", value), f"{path}{name}.", top_level or names)
         elif isinstance(value, list):
             for index, item in enumerate(cast("list[object]", value)):
                 if isinstance(item, dict):
-                    yield from _unknown(inside, cast("dict[Any, Any]", item), f"{path}{name}.{index}.", outer or names)
+                    item_path = f"{path}{name}.{index}."
+                    yield from _check_object(nested_type, cast("dict[Any, Any]", item), item_path, top_level or names)
     if record is Job:
-        yield from _unknown_options(data, names)
+        yield from _check_options(data, names)
 
 
-def _unknown_options(job: dict[Any, Any], outer: Collection[str]) -> Iterator[tuple[str, str]]:
-    """Yield the options that neither the job's executor nor its processors read. Those of an unknown executor are not
-    known either."""
+def _check_options(job: dict[Any, Any], top_level: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield a problem for each option that the job's executor or processor does not read. The options of an unknown
+    executor can't be checked."""
     executor, config, configs = job.get("executor"), job.get("executor_config"), job.get("processors")
-    described = _described(executor)
-    if isinstance(config, dict) and (not executor or described or _described(as_choice(executor))):
-        known = _executor_options(described)
-        yield from _problems(config, known, "executor_config.", (), outer, _of_others)
+    description = _find_executor(executor)
+    if isinstance(config, dict) and (not executor or description or _find_executor(as_choice(executor))):
+        known = _executor_options(description)
+        yield from _check_keys(config, known, "executor_config.", (), top_level, _hint_other_executors)
     if isinstance(configs, dict):
         for name, options in cast("dict[Any, Any]", configs).items():
             if isinstance(options, dict) and name in processors.READERS:
                 known = _processor_options(name)
-                yield from _problems(cast("dict[Any, Any]", options), known, f"processors.{name}.", (), ())
+                yield from _check_keys(cast("dict[Any, Any]", options), known, f"processors.{name}.", (), ())
 
 
-def _problems(
+def _check_keys(
     data: dict[Any, Any],
     known: Collection[str],
     path: str,
     inner: Collection[str],
-    outer: Collection[str],
+    top_level: Collection[str],
     hint: Callable[[str], str] = lambda _: "",
 ) -> Iterator[tuple[str, str]]:
-    """Yield a problem for each key that is not known. `inner` holds the paths of fields in nested objects, `outer` the
-    fields of the whole object: a line may only be indented wrongly. `hint` explains a key that resembles none."""
+    """Yield a problem for each unknown key. A key may just be indented wrongly, so it is also compared with the paths
+    of nested fields (`inner`) and with the `top_level` fields. `hint` explains a key that resembles no field."""
     for key in data:
         if key in known:
             continue
         name = str(key) or "''"
-        if name in outer:
+        if name in top_level:
             fix = f"; {name} belongs at the top level: indent it less"
-        elif (ours := _OPPOSITES.get(_plain(name))) in known:
-            fix = f"; write {ours} with the opposite value"
+        elif (field_name := _OPPOSITES.get(_normalize(name))) in known:
+            fix = f"; write {field_name} with the opposite value"
         else:
-            ours = suggested_field(name, [*sorted(known), *inner])
-            also = next((other for other in _SYNONYMS.get(name, ()) if other in known and other != ours), "")
-            meant = f"{also} or {ours}" if also and ours.endswith(f".{name}") else ours
-            fix = f"; did you mean {meant}?" if ours else hint(name)
-        yield f"{path}{name[:_LONGEST]}", f"unknown field{fix}"
+            field_name = suggested_field(name, [*sorted(known), *inner])
+            synonym = next((other for other in _SYNONYMS.get(name, ()) if other in known and other != field_name), "")
+            suggestion = f"{synonym} or {field_name}" if synonym and field_name.endswith(f".{name}") else field_name
+            fix = f"; did you mean {suggestion}?" if field_name else hint(name)
+        yield f"{path}{name[:_MAX_FIELD_NAME_CHARS]}", f"unknown field{fix}"
 
 
 @functools.cache
-def _form(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
-    """Return the names of a record's fields, and the records that these contain."""
+def _inspect_record(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
+    """Return the names of a record's fields, and the record type of each field that holds nested records."""
     fields = written_fields(record)
-    inside = {field.encode_name: inner for field in fields if (inner := _record_in(field.type)) is not None}
-    return frozenset(field.encode_name for field in fields), inside
+    nested_type = {field.encode_name: inner for field in fields if (inner := _find_record_type(field.type)) is not None}
+    return frozenset(field.encode_name for field in fields), nested_type
 
 
 @functools.cache
-def _single(record: type[Document]) -> tuple[str, ...]:
+def _single_record_fields(record: type[Document]) -> tuple[str, ...]:
     """Return the names of the fields that contain one record, not a list of them."""
     fields = {field.encode_name: field.type for field in written_fields(record)}
-    return tuple(name for name in _form(record)[1] if not _is_list(fields[name]))
+    return tuple(name for name in _inspect_record(record)[1] if not _is_list(fields[name]))
 
 
 def _is_list(annotation: Any) -> bool:
     return get_origin(annotation) is tuple or any(map(_is_list, get_args(annotation)))
 
 
-def _record_in(annotation: Any) -> type[Document] | None:
+def _find_record_type(annotation: Any) -> type[Document] | None:
     """Return the record that a field or the items of its list contain; None if there is none."""
     if isinstance(annotation, type) and issubclass(annotation, Document):
         return annotation
     if get_origin(annotation) is dict:
         return None
-    return next((record for part in get_args(annotation) if (record := _record_in(part)) is not None), None)
+    return next((record for part in get_args(annotation) if (record := _find_record_type(part)) is not None), None)
 
 
-class _Asked(dict[str, str]):
-    """Empty options that remember which ones a reader asks for."""
+class _RecordingOptions(dict[str, str]):
+    """An empty dictionary that records which keys are requested, to find out which options a processor reads."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -241,22 +245,22 @@ def _executor_options(executor: Description | None) -> Set[str]:
     return {option.name for description in executors.known().values() for option in description.options}
 
 
-def _described(executor: object) -> Description | None:
+def _find_executor(executor: object) -> Description | None:
     return executors.find(executor) if isinstance(executor, str) else None
 
 
-def _of_others(option: str) -> str:
-    """Say which executors have an option."""
-    having = [
+def _hint_other_executors(option: str) -> str:
+    """Return the end of a message that names the executors which do have this option."""
+    owners = [
         name
         for name, executor in sorted(executors.known().items())
         if option in {each.name for each in executor.options}
     ]
-    return f"; it is an option of {' and '.join(having)}" if having else ""
+    return f"; it is an option of {' and '.join(owners)}" if owners else ""
 
 
 @functools.cache
 def _processor_options(processor: str) -> frozenset[str]:
-    asked = _Asked()
-    processors.READERS[processor](OptionReader("", asked))
-    return frozenset(asked.names)
+    options = _RecordingOptions()
+    processors.READERS[processor](OptionReader("", options))
+    return frozenset(options.names)

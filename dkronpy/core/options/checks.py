@@ -13,12 +13,10 @@ from typing import Final, NamedTuple
 NAGIOS: Final = "nagios"
 """The value of `executor_config.exit_codes` that makes a job a check."""
 MAX_FIGURES: Final = 20
-"""The most figures read from one output."""
 MAX_LABEL: Final = 64
-"""The most characters of a label."""
-_ITEM: Final = re.compile(r"""\s*(?:'((?:[^']|'')+)'|([^\s='|]+))=([^\s;]*)(?:;\S*)?(?=\s|$)""")
+_ITEM_PATTERN: Final = re.compile(r"""\s*(?:'((?:[^']|'')+)'|([^\s='|]+))=([^\s;]*)(?:;\S*)?(?=\s|$)""")
 """label=value;warning;critical;minimum;maximum"""
-_VALUE: Final = re.compile(
+_VALUE_PATTERN: Final = re.compile(
     r"([-+]?(?:[0-9]{1,30}(?:[.,][0-9]{0,30})?|[.,][0-9]{1,30}))(?:[eE]([+-]?[0-9]{1,2}))?([^\s0-9=;:',.+-]{0,8})"
 )
 """A number and its unit. Plugins write a decimal comma in some locales, and `U` for an unknown value."""
@@ -38,11 +36,11 @@ class CheckStatus(StrEnum):
     @property
     def code(self) -> int:
         """The exit code with which a plugin reports this result; without a result, that of `unknown`."""
-        return _CODES.index(self) if self in _CODES else _CODES.index(CheckStatus.UNKNOWN)
+        return _STATUS_BY_EXIT_CODE.index(CheckStatus.UNKNOWN if self is CheckStatus.NONE else self)
 
 
-_CODES: Final = (CheckStatus.OK, CheckStatus.WARNING, CheckStatus.CRITICAL, CheckStatus.UNKNOWN)
-_RANKS: Final = (*CheckStatus,)
+_STATUS_BY_EXIT_CODE: Final = (CheckStatus.OK, CheckStatus.WARNING, CheckStatus.CRITICAL, CheckStatus.UNKNOWN)
+_SEVERITY_ORDER: Final = (*CheckStatus,)
 
 
 class Figure(NamedTuple):
@@ -54,49 +52,49 @@ class Figure(NamedTuple):
 
 
 def is_check(config: Mapping[str, str]) -> bool:
-    """Whether a job with this `executor_config` is a check."""
+    """Return whether a job with this `executor_config` is a check."""
     return config.get("exit_codes") == NAGIOS
 
 
 def check_status(exit_code: int | None, *, by_itself: bool) -> CheckStatus:
-    """Return the meaning of an exit code; `by_itself` is false for an execution that was killed, timed out or lost."""
-    if not by_itself or exit_code is None or not 0 <= exit_code < len(_CODES):
+    """Return the meaning of an exit code. An execution that was killed, timed out or lost has not exited by itself."""
+    if not by_itself or exit_code is None or not 0 <= exit_code < len(_STATUS_BY_EXIT_CODE):
         return CheckStatus.UNKNOWN
-    return _CODES[exit_code]
+    return _STATUS_BY_EXIT_CODE[exit_code]
 
 
-def worst(found: Iterable[CheckStatus]) -> CheckStatus:
-    """Return the worst of several results; `NONE` for none."""
-    return max(found, key=_RANKS.index, default=CheckStatus.NONE)
+def worst(statuses: Iterable[CheckStatus]) -> CheckStatus:
+    """Return the worst of the statuses, or `NONE` if there are none."""
+    return max(statuses, key=_SEVERITY_ORDER.index, default=CheckStatus.NONE)
 
 
 def figures(output: bytes) -> list[Figure]:
     """Return the performance data in a plugin's output. Malformed items and repeated labels are skipped."""
-    figures: dict[str, Figure] = {}
-    for figure in _figures(output.decode("utf-8", "replace")):
-        figures.setdefault(figure.label, figure)
-        if len(figures) == MAX_FIGURES:
+    by_label: dict[str, Figure] = {}
+    for item in _parse_items(output.decode("utf-8", "replace")):
+        by_label.setdefault(item.label, item)
+        if len(by_label) == MAX_FIGURES:
             break
-    return list(figures.values())
+    return list(by_label.values())
 
 
-def _figures(text: str) -> Iterator[Figure]:
+def _parse_items(text: str) -> Iterator[Figure]:
     position = 0
-    data = _performance(text)
+    data = _performance_section(text)
     while position < len(data):
-        if match := _ITEM.match(data, position):
+        if match := _ITEM_PATTERN.match(data, position):
             position = match.end()
-            if value := _VALUE.fullmatch(match[3]):
+            if value := _VALUE_PATTERN.fullmatch(match[3]):
                 label = (match[1] or match[2]).replace("''", "'")[:MAX_LABEL]
                 number = value[1].replace(",", ".") + (f"e{value[2]}" if value[2] else "")
                 yield Figure(label, float(number), value[3])
-        else:  # skip a malformed word
+        else:  # Skip a malformed word.
             rest = data[position:].lstrip()
             word = rest.split(None, 1)[0] if rest else ""
             position = len(data) - len(rest) + len(word)
 
 
-def _performance(text: str) -> str:
+def _performance_section(text: str) -> str:
     """Return what follows the `|` of the first line, and the next `|` in the lines below."""
     first, _, below = text.partition("\n")
     return f"{first.partition('|')[2]} {below.partition('|')[2]}"

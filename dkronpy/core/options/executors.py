@@ -1,7 +1,7 @@
-"""The executors that this process knows, and the configs that jobs have for them.
+"""The registry of executors (the kinds of work that a job can do), and the validation of their options.
 
-`shell` and `http` are built into the runner. Every other executor is a class (`dkronpy.executors`) that runs in a
-process of its own, and is known here by its description."""
+`shell` and `http` are built into the runner. Every other executor is "hosted": it is a class (`dkronpy.executors`) that
+runs in a process of its own, and is known here only by its description."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ import msgspec
 from dkronpy.core.options.http import HTTP, HttpConfig, parse_http
 from dkronpy.core.options.options import ConfigError, Description, OptionReader, boolean
 from dkronpy.core.options.shell import SHELL, ShellConfig, parse_shell
-from dkronpy.core.values.units import SECOND, parse_duration
+from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
 EXTERNAL: Final = "external"
-"""In place of an executor: the job runs elsewhere, and its hosts report the runs."""
-_OWN: Final = {HTTP.name: HTTP, SHELL.name: SHELL}
-BUILT_IN: Final = frozenset(_OWN)
+"""The pseudo-executor of jobs that another scheduler starts, and whose hosts report the runs."""
+_BUILT_IN_DESCRIPTIONS: Final = {HTTP.name: HTTP, SHELL.name: SHELL}
+BUILT_IN: Final = frozenset(_BUILT_IN_DESCRIPTIONS)
 """The executors that every node has."""
 
 Problems = Sequence[tuple[str, str]]
@@ -28,10 +28,10 @@ Problems = Sequence[tuple[str, str]]
 
 
 class HostedConfig(msgspec.Struct, frozen=True, gc=False):
-    """What the runner needs to know of the config of an executor that has a process of its own. Durations in ns."""
+    """The options of a hosted executor that the runner itself applies."""
 
-    timeout: int = 0
-    grace: int = 10 * SECOND
+    timeout: DurationNs = 0
+    grace: DurationNs = 10 * SECOND
     """How long the executor may take to end a run."""
     kill_on_shutdown: bool = False
 
@@ -41,16 +41,17 @@ Check = Callable[[Mapping[str, str]], Problems]
 
 _installed: Final[dict[str, tuple[Description, Check | None]]] = {}
 _shared: Final[dict[str, Description]] = {}
+"""The executors as the cluster describes them, which need not be installed here."""
 
 
 def learn(description: Description, check: Check | None = None) -> None:
-    """Make an executor of this installation known. Its `check` finds more than its description shows."""
+    """Register an executor that is installed here. `check` validates options beyond what the description says."""
     _installed[description.name] = description, check
 
 
 def share(name: str, description: Description | None) -> None:
-    """Make an executor known as the cluster describes it; None if it no longer does. This wins over what is installed
-    here, so that all servers check a job alike."""
+    """Register an executor as the cluster describes it, or remove it with None. This takes precedence over the local
+    installation, so that all servers validate a job alike."""
     if description is None:
         _shared.pop(name, None)
     else:
@@ -60,12 +61,12 @@ def share(name: str, description: Description | None) -> None:
 def known() -> Mapping[str, Description]:
     """Return the executors that jobs can have."""
     installed = {name: description for name, (description, _) in _installed.copy().items()}
-    return {**_OWN, **installed, **_shared}
+    return {**_BUILT_IN_DESCRIPTIONS, **installed, **_shared}
 
 
 def find(executor: str) -> Description | None:
     """Return the executor of this name, or None if it is not known."""
-    return _shared.get(executor) or _OWN.get(executor) or _installed.get(executor, (None,))[0]
+    return _shared.get(executor) or _BUILT_IN_DESCRIPTIONS.get(executor) or _installed.get(executor, (None,))[0]
 
 
 def check(executor: str, config: Mapping[str, str]) -> Problems:
@@ -74,17 +75,17 @@ def check(executor: str, config: Mapping[str, str]) -> Problems:
         return []
     if executor not in BUILT_IN:
         if (description := find(executor)) is None:
-            return [("executor", _unknown(executor))]
-        installed, further = _installed.get(executor, (None, None))
-        if further is not None and installed == description:
-            return further(config)
+            return [("executor", _unknown_executor_message(executor))]
+        installed, full_check = _installed.get(executor, (None, None))
+        if full_check is not None and installed == description:
+            return full_check(config)
         return description.read("executor_config", config)[1]
-    return [*_problems(executor, tuple(config.items()))]
+    return [*_check_built_in(executor, tuple(config.items()))]
 
 
 @functools.lru_cache(64)
-def _problems(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
-    """Cached, because a job is checked, compared with roles and warned of while it is written."""
+def _check_built_in(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
+    """Return the problems in a config. This is cached, because writing one job checks its config several times."""
     try:
         parse(executor, dict(config))
     except ConfigError as error:
@@ -93,11 +94,11 @@ def _problems(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
 
 
 def failures(executor: str, config: Mapping[str, str]) -> Problems:
-    """Return the problems of `check` as warnings about a job that is stored with them."""
+    """Return the problems in a config as warnings, for a job that is stored in spite of them."""
     return [(field, f"{problem}; until then, every run fails") for field, problem in check(executor, config)]
 
 
-def _unknown(executor: str) -> str:
+def _unknown_executor_message(executor: str) -> str:
     names = (*sorted(known()), EXTERNAL)
     choices = f"write one of {', '.join(names)}"
     if not executor:
@@ -108,7 +109,7 @@ def _unknown(executor: str) -> str:
 
 
 def parse(executor: str, config: Mapping[str, str]) -> ShellConfig | HttpConfig | HostedConfig:
-    """Read a job's `executor_config`. Raises ConfigError with every problem found."""
+    """Read a job's `executor_config`. Raises ExecutorConfigError with every problem found."""
     if executor == SHELL.name:
         return parse_shell(config)
     if executor == HTTP.name:

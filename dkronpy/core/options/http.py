@@ -1,4 +1,4 @@
-"""The config of the executor `http`, which sends a request."""
+"""Parses the options of the executor `http`, with which a job sends an HTTP request."""
 
 from __future__ import annotations
 
@@ -21,24 +21,26 @@ from dkronpy.core.options.options import (
 )
 from dkronpy.core.values.environment import is_url_with_secrets, without_placeholders
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compiled
-from dkronpy.core.values.units import SECOND, parse_duration
+from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-_LONGEST_PATTERN: Final = 10_000
-_TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 5.6.2
-_CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII)
+_MAX_PATTERN_CHARS: Final = 10_000
+_TOKEN_PATTERN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 5.6.2
+_CERTIFICATE_PATTERN: Final = re.compile(
+    r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII
+)
 
 
 class HttpConfig(msgspec.Struct, frozen=True, gc=False):
-    """Config of the executor `http`. `timeout` in ns, 0 means no limit."""
+    """The parsed options of the executor `http`. A `timeout` of 0 means no limit."""
 
     method: str
     url: str
     headers: tuple[tuple[str, str], ...]
     body: str
-    timeout: int
+    timeout: DurationNs
     codes: tuple[int, ...]
     """Status codes that mean success. Empty: 200 … 299."""
     pattern: Pattern | None
@@ -49,34 +51,33 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     certificate: str
     key: str
     authorities: str
-    """`certificate`, `key` and `authorities` are paths of PEM files. Empty: no client certificate; the system's CAs."""
+    """This and the two fields above are paths of PEM files. The defaults are no client certificate and system CAs."""
     authorities_pem: str
-    """The certificates themselves, instead of a file with them."""
+    """The CA certificates as text, instead of a file."""
     direct: bool
-    """Whether to do without the proxy of the node's environment."""
     written_url: str = ""
-    """If `url` has the values of secrets: the URL with their names, for messages."""
+    """The URL to show in messages if secrets were filled into `url`. It has their placeholders instead."""
 
 
 def parse_http(config: Mapping[str, str]) -> HttpConfig:
-    """Raises ConfigError with every problem found."""
+    """Parse an `executor_config`. Raises ExecutorConfigError with every problem found."""
     reader = OptionReader("executor_config", config)
     reader.require("method", "write the HTTP method, such as GET or POST")
     reader.require("url", "write where to send the request")
     parsed = HttpConfig(
-        method=reader.read("method", _method, ""),
-        url=reader.read("url", _url, ""),
-        headers=reader.read("headers", _headers, ()),
+        method=reader.read("method", _parse_method, ""),
+        url=reader.read("url", _parse_url, ""),
+        headers=reader.read("headers", _parse_headers, ()),
         body=reader.read("body", str, ""),
         timeout=reader.read("timeout", parse_duration, 30 * SECOND),
         codes=reader.read("expectCode", parse_codes, ()),
-        pattern=reader.read("expectBody", _pattern, None),
+        pattern=reader.read("expectBody", _compile_pattern, None),
         debug=reader.read("debug", boolean, False),
         verify=not reader.read("tlsNoVerifyPeer", boolean, False),
         certificate=reader.read("tlsCertificateFile", text_without_nul, ""),
         key=reader.read("tlsCertificateKeyFile", text_without_nul, ""),
         authorities=reader.read("tlsRootCAsFile", text_without_nul, ""),
-        authorities_pem=reader.read("tlsRootCAs", _certificates, ""),
+        authorities_pem=reader.read("tlsRootCAs", _parse_certificates, ""),
         direct=reader.read("noProxy", boolean, False),
     )
     if parsed.key and not parsed.certificate:
@@ -88,8 +89,8 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
     return parsed
 
 
-def _url(text: str) -> str:
-    """A URL with secrets is checked as far as it is known. One that begins with a secret gets its scheme from there."""
+def _parse_url(text: str) -> str:
+    """Validate a URL, with dummy values for its secrets. A secret at the beginning may supply the scheme and host."""
     if not is_url_with_secrets(text):
         return http_url(text)
     sample = without_placeholders(text, "1")
@@ -100,13 +101,13 @@ def _url(text: str) -> str:
     return text
 
 
-def _method(text: str) -> str:
-    if not _TOKEN.fullmatch(text):
+def _parse_method(text: str) -> str:
+    if not _TOKEN_PATTERN.fullmatch(text):
         raise ValueError(f"{text[:80]!r} is not an HTTP method: write one such as GET or POST")
     return text.upper()
 
 
-def _headers(text: str) -> tuple[tuple[str, str], ...]:
+def _parse_headers(text: str) -> tuple[tuple[str, str], ...]:
     fix = 'write a JSON list of "Name: value"'
     try:
         lines = msgspec.json.decode(text, type=list[str])
@@ -116,17 +117,17 @@ def _headers(text: str) -> tuple[tuple[str, str], ...]:
     for line in lines:
         name, colon, value = line.partition(":")
         value = value.strip()
-        if not colon or not _TOKEN.fullmatch(name.strip()) or any(char in value for char in "\r\n\0"):
+        if not colon or not _TOKEN_PATTERN.fullmatch(name.strip()) or any(char in value for char in "\r\n\0"):
             raise ValueError(f"{line[:80]!r} is not a header: {fix}")
         headers.append((name.strip(), value))
     return tuple(headers)
 
 
-def _certificates(text: str) -> str:
+def _parse_certificates(text: str) -> str:
     """Return the certificates in a PEM text, without the comments between them, which may not be ASCII."""
     if "PRIVATE KEY-----" in text:
         raise ValueError("contains a private key: write only the certificates of the authorities")
-    if not (certificates := _CERTIFICATE.findall(text)):
+    if not (certificates := _CERTIFICATE_PATTERN.findall(text)):
         raise ValueError("has no certificate: write the content of a PEM file, from -----BEGIN CERTIFICATE----- on")
     return "\n".join(certificates)
 
@@ -140,16 +141,16 @@ def parse_codes(text: str) -> tuple[int, ...]:
     return tuple(map(int, codes))
 
 
-def _pattern(text: str) -> Pattern:
+def _compile_pattern(text: str) -> Pattern:
     fix = "write a regular expression as in Python or Go"
-    if len(text) > _LONGEST_PATTERN:
-        raise ValueError(f"is longer than {_LONGEST_PATTERN} characters: {fix} of at most that length")
+    if len(text) > _MAX_PATTERN_CHARS:
+        raise ValueError(f"is longer than {_MAX_PATTERN_CHARS} characters: {fix} of at most that length")
     try:
-        with warnings.catch_warnings(action="ignore"):  # a later Python may read the pattern differently
+        with warnings.catch_warnings(action="ignore"):  # `re` warns of syntax that a later Python may change.
             return re.compile(text)
     except (re.error, OverflowError, RecursionError) as error:
         with suppress(PatternError):
-            return compiled(text)  # what only Go reads, such as \p{L}
+            return compiled(text)  # Some syntax only exists in Go, such as \p{L}
         raise ValueError(f"is not a regular expression ({error}): {fix}") from None
 
 

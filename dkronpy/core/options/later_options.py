@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def later_option(executor: str, config: Mapping[str, str]) -> str:
-    """Return the name of such an option if the config uses one, else ""."""
+    """Return the name of an option in the config that nodes up to 0.2.0 don't know, or "" if there is none."""
     if executor in ("docker", "kubernetes") and config.get("shell") in GO_TRUE:
         return "shell"
     if executor == "http" and is_url_with_secrets(config.get("url", "")):
@@ -21,5 +21,5 @@ def later_option(executor: str, config: Mapping[str, str]) -> str:
 
 
 def in_words(option: str) -> str:
-    """Return what such a node doesn't know."""
+    """Describe a result of `find_newer_option` for an error message."""
     return "secrets in a URL" if option == "url" else f"the option {option}"

@@ -1,4 +1,7 @@
-"""Converts the options of executors and processors to text that every release reads."""
+"""Normalizes the options of a job's executor and processors before the job is stored.
+
+Users may write lists, objects and forms such as `5 min`, but options are stored as text that the nodes of every release
+can read. Each converter returns a value that it doesn't understand unchanged, for validation to report."""
 
 from __future__ import annotations
 
@@ -17,9 +20,9 @@ from dkronpy.core.values.environment import as_placeholder, environment_text, wi
 from dkronpy.core.values.scalars import as_choice, as_switch, as_text, kind
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
-_Readers = Mapping[str, Callable[[Any], Any]]
-_DURATION: Final = re.compile(r"(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
-_SIZE: Final = re.compile(r"\s*[0-9]{1,15}(?:\.[0-9]{1,9})?\s*[KMGT]?B\s*", re.IGNORECASE | re.ASCII)
+_Converters = Mapping[str, Callable[[Any], Any]]
+_PORTABLE_DURATION_PATTERN: Final = re.compile(r"(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")
+_PORTABLE_SIZE_PATTERN: Final = re.compile(r"\s*[0-9]{1,15}(?:\.[0-9]{1,9})?\s*[KMGT]?B\s*", re.IGNORECASE | re.ASCII)
 """The durations and sizes that 0.1.0 reads."""
 
 
@@ -35,37 +38,40 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
     if isinstance(executor, str) and find(executor) is None and as_choice(executor) in (*known(), EXTERNAL):
         job = {**job, "executor": as_choice(executor)}
     if isinstance(config, dict) and config:
-        readers = _readers(find(str(job.get("executor"))) or SHELL)
-        options = _plain(config, readers, "executor_config", errors)
+        converters = _converters_for(find(str(job.get("executor"))) or SHELL)
+        options = _convert_options(config, converters, "executor_config", errors)
         job = job if options is config else {**job, "executor_config": options}
     if isinstance(processors, dict) and processors:
-        plain = {
-            name: _plain(cast("dict[str, Any]", options), _PROCESSOR, f"processors.{name}", errors)
+        converted = {
+            name: _convert_options(cast("dict[str, Any]", options), _PROCESSOR_CONVERTERS, f"processors.{name}", errors)
             if isinstance(options, dict)
             else options
             for name, options in cast("dict[str, object]", processors).items()
         }
-        job = {**job, "processors": plain}
+        job = {**job, "processors": converted}
     return job, errors
 
 
-def _plain(options: dict[str, Any], readers: _Readers, path: str, errors: list[tuple[str, str]]) -> dict[str, Any]:
-    found = options
+def _convert_options(
+    options: dict[str, Any], converters: _Converters, path: str, errors: list[tuple[str, str]]
+) -> dict[str, Any]:
+    # The options are only copied if one of them changes.
+    result = options
     for name, value in options.items():
-        if (read := readers.get(name)) is None or value is None:
+        if (convert := converters.get(name)) is None or value is None:
             continue
         try:
-            plain = read(value)
+            converted = convert(value)
         except ValueError as error:
             errors.append((f"{path}.{name}", str(error)))
-            found = {other: kept for other, kept in found.items() if other != name}
+            result = {other: kept for other, kept in result.items() if other != name}
         else:
-            if plain is not value:
-                found = {**found, name: plain}
-    return found
+            if converted is not value:
+                result = {**result, name: converted}
+    return result
 
 
-def _switch(value: Any) -> Any:
+def _convert_boolean(value: Any) -> Any:
     text = as_text(value)
     try:
         boolean(text)
@@ -76,28 +82,28 @@ def _switch(value: Any) -> Any:
 
 @functools.lru_cache(4096)
 def _duration_text(text: str) -> str:
-    return text if not text or _DURATION.fullmatch(text) else format_duration(parse_duration(text))
+    return text if not text or _PORTABLE_DURATION_PATTERN.fullmatch(text) else format_duration(parse_duration(text))
 
 
-def _duration(value: Any) -> Any:
+def _convert_duration(value: Any) -> Any:
     text = as_text(value)
     return _duration_text(text) if isinstance(text, str) else text
 
 
-def _seconds(value: Any) -> Any:
-    """Keep a number without a unit: it has always meant seconds here."""
+def _convert_seconds(value: Any) -> Any:
+    """Convert a duration, but keep a bare number, which every release reads as seconds for these options."""
     text = as_text(value)
-    return text if isinstance(text, str) and text.isdigit() else _duration(text)
+    return text if isinstance(text, str) and text.isdigit() else _convert_duration(text)
 
 
-def _size(value: Any) -> Any:
+def _convert_size(value: Any) -> Any:
     text = as_text(value)
-    if not isinstance(text, str) or not text or _SIZE.fullmatch(text):
+    if not isinstance(text, str) or not text or _PORTABLE_SIZE_PATTERN.fullmatch(text):
         return text
     return format_size(parse_bytes(text))
 
 
-def _command(value: Any) -> Any:
+def _convert_command(value: Any) -> Any:
     """Quote the words of a list, so that the program gets exactly these."""
     if not isinstance(value, list):
         return value
@@ -109,26 +115,26 @@ def _command(value: Any) -> Any:
     return shlex.join(words) if all(isinstance(word, str) for word in words) else value
 
 
-def _codes(value: Any) -> Any:
+def _convert_status_codes(value: Any) -> Any:
     return ",".join(map(str, cast("list[object]", value))) if isinstance(value, list) else value
 
 
-def _body(value: Any) -> Any:
+def _convert_body(value: Any) -> Any:
     """Write an object or a list as JSON."""
     return msgspec.json.encode(value, enc_hook=float).decode() if isinstance(value, (dict, list)) else value
 
 
-def _text(value: Any) -> Any:
+def _convert_text(value: Any) -> Any:
     """Write `{secret: NAME}` as a placeholder, and any other object or a list as JSON."""
-    return _body(as_placeholder(value))
+    return _convert_body(as_placeholder(value))
 
 
-def _url(value: Any) -> Any:
+def _convert_url(value: Any) -> Any:
     text = as_placeholder(value)
     return with_usual_placeholders(text) if isinstance(text, str) else text
 
 
-def _headers(value: Any) -> Any:
+def _convert_headers(value: Any) -> Any:
     if isinstance(value, str) and value.strip()[:1] not in ("", "[", "{"):
         value = [line.strip() for line in value.split("\n") if line.strip()]
     if isinstance(value, dict):
@@ -139,36 +145,42 @@ def _headers(value: Any) -> Any:
     return msgspec.json.encode(value).decode() if isinstance(value, list) else value
 
 
-def _texts(value: Any) -> Any:
+def _convert_list(value: Any) -> Any:
     """Write a list as JSON, with texts for its items."""
     if not isinstance(value, list):
         return value
     return msgspec.json.encode([as_text(item) for item in cast("list[object]", value)]).decode()
 
 
-_BY_TYPE: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
-    OptionType.BOOLEAN: _switch,
-    OptionType.DURATION: _duration,
-    OptionType.SIZE: _size,
-    OptionType.LIST: _texts,
-    OptionType.COMMAND: _texts,
+_TYPE_CONVERTERS: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
+    OptionType.BOOLEAN: _convert_boolean,
+    OptionType.DURATION: _convert_duration,
+    OptionType.SIZE: _convert_size,
+    OptionType.LIST: _convert_list,
+    OptionType.COMMAND: _convert_list,
     OptionType.MAP: environment_text,
-    OptionType.SECRET: _text,
-    OptionType.KEY: _text,
+    OptionType.SECRET: _convert_text,
+    OptionType.KEY: _convert_text,
 }
-_OWN: Final[Mapping[str, _Readers]] = {
-    "shell": {"command": _command},
-    "http": {"url": _url, "headers": _headers, "body": _body, "timeout": _seconds, "expectCode": _codes},
-    "grpc": {"headers": _headers, "timeout": _seconds},
+_SPECIAL_CONVERTERS: Final[Mapping[str, _Converters]] = {
+    "shell": {"command": _convert_command},
+    "http": {
+        "url": _convert_url,
+        "headers": _convert_headers,
+        "body": _convert_body,
+        "timeout": _convert_seconds,
+        "expectCode": _convert_status_codes,
+    },
+    "grpc": {"headers": _convert_headers, "timeout": _convert_seconds},
 }
-"""The options of which people write other forms than their type has."""
+"""By executor, the options that accept other forms than their type does."""
 
 
 @functools.lru_cache(100)
-def _readers(executor: Description) -> _Readers:
-    by_type = _BY_TYPE if executor.name in BUILT_IN else {**_BY_TYPE, OptionType.TEXT: _text}
-    readers = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
-    return {**readers, **_OWN.get(executor.name, {})}
+def _converters_for(executor: Description) -> _Converters:
+    by_type = _TYPE_CONVERTERS if executor.name in BUILT_IN else {**_TYPE_CONVERTERS, OptionType.TEXT: _convert_text}
+    converters = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
+    return {**converters, **_SPECIAL_CONVERTERS.get(executor.name, {})}
 
 
-_PROCESSOR: Final[_Readers] = dict.fromkeys(("forward", "onSuccess"), _switch)
+_PROCESSOR_CONVERTERS: Final[_Converters] = dict.fromkeys(("forward", "onSuccess"), _convert_boolean)

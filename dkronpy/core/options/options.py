@@ -1,4 +1,4 @@
-"""The options of executors: how they are described, and how their text is read."""
+"""Describes and parses the options of plug-ins: executors, notifiers and processors. Options are stored as text."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 
 _T = TypeVar("_T")
 GO_TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
-_FALSE: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
+_GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 
 
 class ConfigError(ValueError):
@@ -35,12 +35,12 @@ class OptionReader:
     def __init__(self, path: str, options: Mapping[str, str]) -> None:
         self._path = path
         self._options = options
-        self._known: list[str] = []
+        self._read_names: list[str] = []
         self.problems: list[tuple[str, str]] = []
 
     def read(self, name: str, parse: Callable[[str], _T], default: _T) -> _T:
         """Return the value of an option, or `default` if it is missing, empty or invalid."""
-        self._known.append(name)
+        self._read_names.append(name)
         text = self._options.get(name)
         if not text:
             return default
@@ -53,7 +53,7 @@ class OptionReader:
     def read_given(self, options: Mapping[str, tuple[str, Callable[[str], Any]]]) -> dict[str, Any]:
         """Return the values of the options that are given and valid. `options` maps each name to the key of its value
         in the result, and to the function that reads it."""
-        self._known += options
+        self._read_names += options
         if options.keys().isdisjoint(self._options):
             return {}
         return {
@@ -67,12 +67,11 @@ class OptionReader:
             self.complain(name, f"is empty: {fix}")
 
     def reject_others(self) -> None:
-        """Complain about the options that have not been read."""
+        """Add a problem for each option that has not been read."""
         for name in self._options:
-            if name not in self._known:
-                self.complain(
-                    name[:80], f"is unknown: remove it, or write one of {', '.join(sorted(set(self._known)))}"
-                )
+            if name not in self._read_names:
+                choices = ", ".join(sorted(set(self._read_names)))
+                self.complain(name[:80], f"is unknown: remove it, or write one of {choices}")
 
     def complain(self, name: str, message: str) -> None:
         self.problems.append((f"{self._path}.{name}", message))
@@ -85,7 +84,7 @@ def text_without_nul(text: str) -> str:
 
 
 def boolean(text: str) -> bool:
-    if text in GO_TRUE or text in _FALSE:
+    if text in GO_TRUE or text in _GO_FALSE_WORDS:
         return text in GO_TRUE
     raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
 
@@ -96,10 +95,10 @@ def http_url(text: str) -> str:
         raise ValueError(f"{text[:80]!r} contains white space or control characters: {fix}")
     try:
         parts = urlsplit(text)
-        port_and_host = (parts.port, parts.hostname)
+        _ = parts.port  # Reading the port validates it.
     except ValueError as error:
         raise ValueError(f"{text[:80]!r} is not a URL ({error}): {fix}") from None
-    if parts.scheme not in {"http", "https"} or not port_and_host[1]:
+    if parts.scheme not in {"http", "https"} or not parts.hostname:
         raise ValueError(f"{text[:80]!r} has no host, or an unknown scheme: {fix}")
     return text
 
@@ -141,7 +140,7 @@ class OptionType(StrEnum):
 
 
 class Option(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """An option. `default` is the text that means the same as no text."""
+    """One option of a plug-in. `default` is the text that applies if the option is not given."""
 
     name: str
     type: OptionType = OptionType.TEXT
@@ -152,7 +151,7 @@ class Option(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cache_hash=True):
-    """An executor, a notifier or a processor."""
+    """The name and options of an executor, a notifier or a processor."""
 
     name: str
     description: str = ""
@@ -168,7 +167,7 @@ class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cac
         for option in self.options:
             if option.required:
                 reader.require(option.name, option.description[:1].lower() + option.description[1:] or "write it")
-            if config.get(option.name) and (value := reader.read(option.name, _reader(option), None)) is not None:
+            if config.get(option.name) and (value := reader.read(option.name, _parser_for(option), None)) is not None:
                 values[option.name] = value
         return values, reader.problems
 
@@ -179,30 +178,30 @@ def option_types(description: Description) -> Mapping[str, OptionType]:
     return {option.name: option.type for option in description.options}
 
 
-def _reader(option: Option) -> Callable[[str], Any]:
+def _parser_for(option: Option) -> Callable[[str], Any]:
     def choice(text: str) -> str:
         if text not in option.choices:
             raise ValueError(f"{text[:80]!r} is unknown: write {' or '.join(option.choices)}")
         return text
 
-    return choice if option.choices else _READERS[option.type]
+    return choice if option.choices else _PARSERS_BY_TYPE[option.type]
 
 
-def _integer(text: str) -> int:
+def _parse_integer(text: str) -> int:
     try:
         return int(text)
     except ValueError:
         raise ValueError(f"{text[:80]!r} is not a whole number: write one such as 3") from None
 
 
-def _number(text: str) -> float:
+def _parse_number(text: str) -> float:
     try:
         return float(text)
     except ValueError:
         raise ValueError(f"{text[:80]!r} is not a number: write one such as 0.5") from None
 
 
-def _list(text: str) -> tuple[str, ...]:
+def _parse_list(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] != "[":
         return tuple(part.strip() for part in text.split(",") if part.strip())
     try:
@@ -211,26 +210,26 @@ def _list(text: str) -> tuple[str, ...]:
         raise ValueError(f"{error}: write a JSON list of strings, or texts separated by commas") from None
 
 
-def _command(text: str) -> tuple[str, ...]:
+def _parse_command(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] == "[":
-        return _list(text)
+        return _parse_list(text)
     try:
         words = tuple(shlex.split(text_without_nul(text)))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
-    return _list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`
+    return _parse_list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`
 
 
-_READERS: Final[Mapping[OptionType, Callable[[str], Any]]] = {
+_PARSERS_BY_TYPE: Final[Mapping[OptionType, Callable[[str], Any]]] = {
     OptionType.TEXT: text_without_nul,
     OptionType.SECRET: text_without_nul,
     OptionType.KEY: text_without_nul,
-    OptionType.INTEGER: _integer,
-    OptionType.NUMBER: _number,
+    OptionType.INTEGER: _parse_integer,
+    OptionType.NUMBER: _parse_number,
     OptionType.BOOLEAN: boolean,
     OptionType.DURATION: lambda text: parse_duration(text) / SECOND,
     OptionType.SIZE: parse_bytes,
-    OptionType.LIST: _list,
-    OptionType.COMMAND: _command,
+    OptionType.LIST: _parse_list,
+    OptionType.COMMAND: _parse_command,
     OptionType.MAP: parse_environment,
 }

@@ -1,4 +1,4 @@
-"""Processors, and the notifiers and processors of packages."""
+"""Parses a job's processors, which pass on the output of each execution, and keeps the registries of plug-ins."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import msgspec
 from dkronpy.core.options.options import Description, OptionReader, boolean, http_url, text_without_nul
 from dkronpy.core.values.units import SECOND, parse_duration
 
-# ---- The notifiers and the processors of packages, as far as this process knows them.
+# ---- The notifiers and processors that installed packages provide.
 
 Problems: TypeAlias = Sequence[tuple[str, str]]
 """Problems as (field path, message that names the fix)."""
@@ -27,7 +27,7 @@ class Packaged:
     def learn(self, description: Description, check: Callable[[Mapping[str, str]], Problems]) -> None:
         """Make a plug-in known. `check` returns the problems in its options."""
         self._checks[description.name] = check
-        self.known = {**self.known, description.name: description}  # others may be reading it
+        self.known = {**self.known, description.name: description}  # Copy it, because other threads may be reading it.
 
     def read(self, name: str, config: Mapping[str, str], reader: OptionReader) -> Mapping[str, str]:
         """Return the options of a plug-in that is known, with their defaults. The reader collects the problems."""
@@ -44,9 +44,9 @@ PROCESSORS: Final = Packaged()
 #
 # Names and options are Dkron's, including those of its paid edition. Packages can add others.
 
-_INDEX: Final = re.compile(r"""[^\s,\\/*?"<>|#:A-Z+_-][^\s,\\/*?"<>|#:A-Z]*""")
-_ADDRESS: Final = re.compile(r"(/[^\0]+)|(udp|tcp)://([^/:@\s]+|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")
-_MAIL: Final = re.compile(r"[^\s@,<>\"]+@[^\s@,<>\"]+")
+_INDEX_NAME_PATTERN: Final = re.compile(r"""[^\s,\\/*?"<>|#:A-Z+_-][^\s,\\/*?"<>|#:A-Z]*""")
+_SYSLOG_ADDRESS_PATTERN: Final = re.compile(r"(/[^\0]+)|(udp|tcp)://([^/:@\s]+|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")
+_MAIL_ADDRESS_PATTERN: Final = re.compile(r"[^\s@,<>\"]+@[^\s@,<>\"]+")
 
 
 class Log(msgspec.Struct, frozen=True, gc=False):
@@ -109,13 +109,12 @@ class Slack(msgspec.Struct, frozen=True, gc=False):
 
 
 class FromPackage(msgspec.Struct, frozen=True, gc=False):
-    """Does what a package does with the execution and its output."""
+    """Passes the execution and its output to a plug-in."""
 
     forward: bool
     name: str
     options: Mapping[str, str]
     timeout: float
-    """Seconds."""
 
 
 Processor = Log | Files | Syslog | Fluent | Elasticsearch | Email | Slack | FromPackage
@@ -129,65 +128,49 @@ def read(name: str, options: Mapping[str, str]) -> tuple[Processor | None, list[
         known = ", ".join((*READERS, *sorted(PROCESSORS.known)))
         problem = f"is unknown on this server: write one of {known}, or install its package on every server"
         return None, [(f"processors.{name[:80]}", problem)]
-    given = {key: text for key, text in options.items() if key != _ADDED}
+    given = {key: text for key, text in options.items() if key != _IGNORED_OPTION}
     reader = OptionReader(f"processors.{name}", given)
-    processor = READERS[name](reader) if name in READERS else _from_package(reader, name, given)
+    processor = READERS[name](reader) if name in READERS else _read_plugin(reader, name, given)
     usable = not reader.problems
     reader.reject_others()
     return processor if usable else None, reader.problems
 
 
 def is_known(name: str) -> bool:
-    """Whether this process can run the processor."""
+    """Return whether this process can run the processor."""
     return name in READERS or name in PROCESSORS.known
 
 
 def check(processors: Mapping[str, Mapping[str, str]]) -> list[tuple[str, str]]:
-    """Return the problems in a job's processors, see `read`."""
+    """Return the problems in a job's processors, see `parse_processor`."""
     return [problem for name, options in processors.items() for problem in read(name, options)[1]]
 
 
-_ADDED: Final = "reporting_node"
+_IGNORED_OPTION: Final = "reporting_node"
 """An option that Dkron itself adds to each processor."""
 
 
-def _log(reader: OptionReader) -> Processor:
-    return Log(_forward(reader))
-
-
-def _files(reader: OptionReader) -> Processor:
-    return Files(_forward(reader), reader.read("log_dir", _directory, "/var/log/dkron"))
-
-
-def _syslog(reader: OptionReader) -> Processor:
-    return Syslog(_forward(reader), reader.read("address", syslog_address, ""))
-
-
-def _fluent(reader: OptionReader) -> Processor:
-    return Fluent(_forward(reader))
-
-
-def _elasticsearch(reader: OptionReader) -> Processor:
+def _read_elasticsearch(reader: OptionReader) -> Processor:
     return Elasticsearch(
-        _forward(reader),
+        _read_forward(reader),
         config=reader.read("config", str, ""),
         urls=reader.read("url", read_urls, ("http://localhost:9200",)),
         index=reader.read("index", check_index, "dkron_logs"),
     )
 
 
-def _email(reader: OptionReader) -> Processor:
-    _forward(reader)
+def _read_email(reader: OptionReader) -> Processor:
+    _read_forward(reader)
     reader.require("emails", "write one or more addresses, separated by commas")
     return Email(
         provider=reader.read("provider", str, ""),
-        emails=reader.read("emails", _emails, ()),
+        emails=reader.read("emails", _parse_emails, ()),
         on_success=reader.read("onSuccess", boolean, False),
     )
 
 
-def _slack(reader: OptionReader) -> Processor:
-    _forward(reader)
+def _read_slack(reader: OptionReader) -> Processor:
+    _read_forward(reader)
     reader.require("team", "write the name of a team in the servers' dkron-processor-slack.yml")
     return Slack(
         team=reader.read("team", str, ""),
@@ -196,33 +179,33 @@ def _slack(reader: OptionReader) -> Processor:
     )
 
 
-def _from_package(reader: OptionReader, name: str, options: Mapping[str, str]) -> Processor:
+def _read_plugin(reader: OptionReader, name: str, options: Mapping[str, str]) -> Processor:
     texts = PROCESSORS.read(name, options, reader)
     if reader.problems:
         return FromPackage(forward=False, name=name, options=options, timeout=0)
     timeout = parse_duration(texts["timeout"]) / SECOND
     if not timeout:
         reader.complain("timeout", "must be more than 0s")
-    return FromPackage(_forward(reader), name, options, timeout)
+    return FromPackage(_read_forward(reader), name, options, timeout)
 
 
 READERS: Final[Mapping[str, Callable[[OptionReader], Processor]]] = {
-    "log": _log,
-    "files": _files,
-    "syslog": _syslog,
-    "fluent": _fluent,
-    "elasticsearch": _elasticsearch,
-    "email": _email,
-    "slack": _slack,
+    "log": lambda reader: Log(_read_forward(reader)),
+    "files": lambda reader: Files(_read_forward(reader), reader.read("log_dir", _validate_directory, "/var/log/dkron")),
+    "syslog": lambda reader: Syslog(_read_forward(reader), reader.read("address", syslog_address, "")),
+    "fluent": lambda reader: Fluent(_read_forward(reader)),
+    "elasticsearch": _read_elasticsearch,
+    "email": _read_email,
+    "slack": _read_slack,
 }
 
 
-def _forward(reader: OptionReader) -> bool:
-    """Read the option that every processor accepts. It has no effect on those that only send messages."""
+def _read_forward(reader: OptionReader) -> bool:
+    """Read the option `forward`. Mail and Slack ignore its value, but must read it so that it counts as known."""
     return reader.read("forward", boolean, False)
 
 
-def _directory(text: str) -> str:
+def _validate_directory(text: str) -> str:
     if not text_without_nul(text).startswith("/"):
         raise ValueError(f"{text[:80]!r} is not an absolute path: write one such as /var/log/dkron")
     return text
@@ -230,7 +213,7 @@ def _directory(text: str) -> str:
 
 def syslog_address(text: str) -> str:
     """Return the address of a syslog daemon. Raises ValueError."""
-    match = _ADDRESS.fullmatch(text)
+    match = _SYSLOG_ADDRESS_PATTERN.fullmatch(text)
     if match is None or int(match[4] or 1) not in range(1, 65536):
         raise ValueError(f"{text[:80]!r} is not an address: write /PATH, udp://HOST:PORT or tcp://HOST:PORT")
     return text
@@ -243,14 +226,14 @@ def read_urls(text: str) -> tuple[str, ...]:
 
 def check_index(text: str) -> str:
     """Return the name if Elasticsearch accepts it for an index. Raises ValueError."""
-    if not _INDEX.fullmatch(text):
+    if not _INDEX_NAME_PATTERN.fullmatch(text):
         raise ValueError(f"{text[:80]!r} can't name an index: write lower-case letters, digits, - and _")
     return text
 
 
-def _emails(text: str) -> tuple[str, ...]:
+def _parse_emails(text: str) -> tuple[str, ...]:
     addresses = tuple(address.strip() for address in text.split(",") if address.strip())
     for address in addresses:
-        if not _MAIL.fullmatch(address):
+        if not _MAIL_ADDRESS_PATTERN.fullmatch(address):
             raise ValueError(f"{address[:80]!r} is not a mail address: write addresses separated by commas")
     return addresses

@@ -1,4 +1,7 @@
-"""The executor `shell`."""
+"""Parses the options of the executor `shell`, with which a job runs a command.
+
+Despite the name, the command only runs through a shell if the option `shell` is true. So this module also finds shell
+syntax that would have no effect, for warnings."""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from dkronpy.core.options.options import (
     text_without_nul,
 )
 from dkronpy.core.values.environment import parse_environment
-from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
+from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -29,18 +32,18 @@ if TYPE_CHECKING:
 # ---- Finds shell syntax in commands that run without a shell.
 
 SH: Final = ("/bin/sh", "-c")
-"""What runs a command with the option `shell`."""
+"""The arguments that precede the command if the option `shell` is true."""
 SHELL_FIX: Final = "set executor_config.shell to true, or put plain text in single quotes"
-_SPECIAL: Final = re.compile(r"[|&;<>$`*~#\n]")
-_QUOTED: Final = re.compile(r"""\\(?:.|$)|'[^']*'|"(?:[^"\\]|\\.)*\"""", re.DOTALL)
-_NOT_EXPANDED: Final = re.compile(r"\\.|[^$`{(\w]", re.DOTALL)
-"""Plain text in double quotes, even for a shell."""
-_READS_DOLLARS: Final = re.compile(
+_SPECIAL_CHAR_PATTERN: Final = re.compile(r"[|&;<>$`*~#\n]")
+_QUOTED_PATTERN: Final = re.compile(r"""\\(?:.|$)|'[^']*'|"(?:[^"\\]|\\.)*\"""", re.DOTALL)
+_NOT_EXPANDED_PATTERN: Final = re.compile(r"\\.|[^$`{(\w]", re.DOTALL)
+"""The characters within double quotes that can't be part of an expansion."""
+_INTERPRETER_PATTERN: Final = re.compile(
     r"(?:\S*/)?(?:(?:ba|da|z|k|a|fi|s|r)?sh|su|runuser|\w*awk|perl|php|sed|jq)", re.ASCII
 )
 """Programs that interpret `$` themselves."""
-_TAKES_PATTERN: Final = re.compile(r"-i?(?:name|path)|--(?:exclude|include)")
-_SYNTAX: Final = re.compile(
+_GLOB_FLAG_PATTERN: Final = re.compile(r"-i?(?:name|path)|--(?:exclude|include)")
+_SYNTAX_PATTERN: Final = re.compile(
     r"""(?P<operator>
         \|\|? | && | &(?!\S) | ;
         | (?:(?<!\S)(?:[0-9]|&)?|(?<=\w))(?:>>?|<<?)(?!=)
@@ -49,14 +52,14 @@ _SYNTAX: Final = re.compile(
     | (?P<comment>(?<!\S)\#(?!\S))""",
     re.VERBOSE | re.ASCII,
 )
-_LOOKALIKE: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—](?=\w))|[\u00a0\u202f\u200b\ufeff]")
+_LOOKALIKE_PATTERN: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—](?=\w))|[\u00a0\u202f\u200b\ufeff]")
 """Quotes, hyphens and blanks of web pages and word processors, where programs need plain ones."""
 
 
 def lookalike(command: str) -> str:
     """Return the first character in a command that only looks like a quote, a hyphen or a blank; "" if there is none.
-    What is in plain quotes is text."""
-    match = None if command.isascii() else _LOOKALIKE.search(_QUOTED.sub("x", command))
+    Quoted text is ignored."""
+    match = None if command.isascii() else _LOOKALIKE_PATTERN.search(_QUOTED_PATTERN.sub("x", command))
     return match[0] if match else ""
 
 
@@ -64,55 +67,56 @@ def shell_syntax(command: str) -> tuple[str, ...]:
     """Return the parts of a command that need a shell: operators, `$`, `*`, `~`, backticks, and `line breaks`.
 
     Quoted and escaped text is plain, except for `$` and backticks in double quotes."""
-    if not _SPECIAL.search(command):
+    if not _SPECIAL_CHAR_PATTERN.search(command):
         return ()
-    words = _QUOTED.sub("x", command).split()
-    expanding = not any(map(_READS_DOLLARS.fullmatch, words))
-    plain = _QUOTED.sub(lambda quoted: _masked(quoted[0], expanding=expanding), command)
+    words = _QUOTED_PATTERN.sub("x", command).split()
+    expanding = not any(map(_INTERPRETER_PATTERN.fullmatch, words))
+    masked = _QUOTED_PATTERN.sub(lambda quoted: _mask_quoted(quoted[0], expanding=expanding), command)
     syntax: dict[str, None] = {}
-    before = ""
-    for word in plain.split():
-        for match in _SYNTAX.finditer(word):
+    previous_word = ""
+    for word in masked.split():
+        for match in _SYNTAX_PATTERN.finditer(word):
             text = match[0] if match["operator"] else match[0][0]
-            if not _is_text(text, word, before):
+            if not _is_literal(text, word, previous_word):
                 syntax[text] = None
-        before = word
-    later = [line.strip() for line in plain.strip().split("\n")[1:]]
-    if "\\" in plain or any(line and line[0] != "-" for line in later):
+        previous_word = word
+    # A line that begins with `-` just continues the arguments, which works without a shell.
+    later_lines = [line.strip() for line in masked.strip().split("\n")[1:]]
+    if "\\" in masked or any(line and line[0] != "-" for line in later_lines):
         syntax["line breaks"] = None
     return tuple(syntax)
 
 
 def needs_shell(syntax: Sequence[str], fix: str = SHELL_FIX) -> str:
-    """Return the warning about what `shell_syntax` has found."""
+    """Return the warning about what `find_shell_syntax` has found."""
     *others, last = (part if part[0].isalpha() else f"'{part}'" for part in syntax)
     return f"contains {', '.join(others)}{' and ' * bool(others)}{last}, which only a shell understands: {fix}"
 
 
-def _masked(quoted: str, *, expanding: bool) -> str:
+def _mask_quoted(quoted: str, *, expanding: bool) -> str:
     """Replace quoted text by letters, except for what a shell would expand in it. Keep the mark of a continued line."""
     if quoted == "\\\n":
         return "\\\n"
-    return "x" + _NOT_EXPANDED.sub(".", quoted) if expanding and quoted[0] == '"' else "x"
+    return "x" + _NOT_EXPANDED_PATTERN.sub(".", quoted) if expanding and quoted[0] == '"' else "x"
 
 
-def _is_text(syntax: str, word: str, before: str) -> bool:
-    """Whether this is probably plain text in an argument, although a shell would interpret it."""
+def _is_literal(syntax: str, word: str, previous_word: str) -> bool:
+    """Return whether the syntax is probably plain text in an argument, although a shell would interpret it."""
     if syntax == "*":
-        return word.startswith("-") or _TAKES_PATTERN.fullmatch(before) is not None
-    return syntax in ("&", ";") and ("://" in word or before == "{}")  # {} ends a command of find
+        return word.startswith("-") or _GLOB_FLAG_PATTERN.fullmatch(previous_word) is not None
+    return syntax in ("&", ";") and ("://" in word or previous_word == "{}")  # {} ends a command of find
 
 
 # ---- The config of the executor `shell`, which runs a command.
 
-_LONGEST_ARGUMENT: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
-_WORD: Final = re.compile(r"[^ \t\r\n]+")  # separated by what shlex treats as white space
-_QUOTING: Final = re.compile(r"""['"\\]""")
-_ACCOUNT: Final = re.compile(r"[^\s:\0]+")
+_MAX_ARGUMENT_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
+_WORD_PATTERN: Final = re.compile(r"[^ \t\r\n]+")  # separated by what shlex treats as white space
+_QUOTING_PATTERN: Final = re.compile(r"""['"\\]""")
+_ACCOUNT_PATTERN: Final = re.compile(r"[^\s:\0]+")
 
 
 class ShellConfig(msgspec.Struct, frozen=True, gc=False):
-    """Config of the executor `shell`. Durations in ns, sizes in bytes; 0 means no limit."""
+    """The parsed options of the executor `shell`. `memory` is in bytes. A limit of 0 means no limit."""
 
     argv: tuple[str, ...]
     user: str = ""
@@ -121,12 +125,12 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     """The name or number of the group to run as. Empty: the user's primary group."""
     env: dict[str, str] = {}
     cwd: str = ""
-    """Empty: the runner's own, which is the root directory."""
+    """The working directory. The default is the runner's, which is the root directory."""
     payload: bytes | None = None
     """The standard input of the process. None: /dev/null."""
-    timeout: int = 0
+    timeout: DurationNs = 0
     memory: int = 0
-    grace: int = 10 * SECOND
+    grace: DurationNs = 10 * SECOND
     """The time between TERM and KILL."""
     clean_env: bool = False
     """Whether the process inherits nothing from the agent's environment."""
@@ -143,14 +147,14 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
 
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
-    """Raises ConfigError with every problem found."""
+    """Parse an `executor_config`. Raises ExecutorConfigError with every problem found."""
     reader = OptionReader("executor_config", config)
     reader.require("command", "write the command to run")
     through_shell = reader.read("shell", boolean, False)
-    user, group = reader.read("su", _account, ("", ""))
-    argv = reader.read("command", _shell_command if through_shell else _command, ())
+    user, group = reader.read("su", _parse_account, ("", ""))
+    argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
     parsed = ShellConfig(argv, user, group, **reader.read_given(_SHELL_OPTIONS))
-    reader.read("exit_codes", _exit_codes, "")
+    reader.read("exit_codes", _validate_exit_codes, "")
     if parsed.jenkins_env and not parsed.run_dir:
         reader.complain("jenkins_env", "needs run_dir, which is its WORKSPACE: set run_dir to true")
     if parsed.output_file and not parsed.run_dir:
@@ -160,27 +164,29 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     return parsed
 
 
-def _argument(text: str) -> str:
-    if len(text_without_nul(text).encode(errors="surrogatepass")) > _LONGEST_ARGUMENT:
-        raise ValueError(f"is longer than {_LONGEST_ARGUMENT} bytes, the most that Linux accepts: put it into a script")
+def _validate_argument(text: str) -> str:
+    if len(text_without_nul(text).encode(errors="surrogatepass")) > _MAX_ARGUMENT_BYTES:
+        raise ValueError(
+            f"is longer than {_MAX_ARGUMENT_BYTES} bytes, the most that Linux accepts: put it into a script"
+        )
     return text
 
 
-def _shell_command(text: str) -> tuple[str, ...]:
-    return (*SH, _argument(text))
+def _wrap_in_shell(text: str) -> tuple[str, ...]:
+    return (*SH, _validate_argument(text))
 
 
 @functools.lru_cache(64)
-def _command(text: str) -> tuple[str, ...]:
-    _argument(text)
+def _split_command(text: str) -> tuple[str, ...]:
+    _validate_argument(text)
     try:
-        # shlex is slow: 40 µs for a short command
-        return tuple(shlex.split(text) if _QUOTING.search(text) else _WORD.findall(text))
+        # Avoid shlex where possible: it takes 40 µs even for a short command.
+        return tuple(shlex.split(text) if _QUOTING_PATTERN.search(text) else _WORD_PATTERN.findall(text))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote or set shell to true") from None
 
 
-def _exit_codes(text: str) -> str:
+def _validate_exit_codes(text: str) -> str:
     if text != NAGIOS:
         raise ValueError(
             f"{text[:80]!r} is not known: write {NAGIOS}, or leave it empty: 0 is a success, anything else a failure"
@@ -188,14 +194,14 @@ def _exit_codes(text: str) -> str:
     return text
 
 
-def _account(text: str) -> tuple[str, str]:
+def _parse_account(text: str) -> tuple[str, str]:
     user, colon, group = text.partition(":")
-    if not _ACCOUNT.fullmatch(user) or (colon and not _ACCOUNT.fullmatch(group)):
+    if not _ACCOUNT_PATTERN.fullmatch(user) or (colon and not _ACCOUNT_PATTERN.fullmatch(group)):
         raise ValueError(f"{text[:80]!r} is not an account: write user or user:group")
     return user, group
 
 
-def _base64(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     try:
         return base64.b64decode("".join(text.split()), validate=True)
     except ValueError as error:
@@ -205,7 +211,7 @@ def _base64(text: str) -> bytes:
 _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "env": ("env", parse_environment),
     "cwd": ("cwd", text_without_nul),
-    "payload": ("payload", _base64),
+    "payload": ("payload", _decode_base64),
     "timeout": ("timeout", parse_duration),
     "mem_limit": ("memory", parse_bytes),
     "kill_grace": ("grace", parse_duration),

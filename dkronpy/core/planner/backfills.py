@@ -1,4 +1,4 @@
-"""Backfills."""
+"""Selects and starts backfills, which run a job's past fires (scheduled times) at a user's request."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compiled, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at
+from dkronpy.core.values.units import TimeNs
 
 # ---- Selects the past fires that a backfill runs, by the job's definitions and records.
 
@@ -50,37 +51,37 @@ class TooManyFires(Exception):
 class Selection:
     """The fires to run, oldest first, and the number left out for each reason."""
 
-    fires: list[int] = field(default_factory=list[int])
-    left_out: dict[LeftOut, int] = field(default_factory=dict[LeftOut, int])
+    fires: list[TimeNs] = field(default_factory=list)
+    left_out: dict[LeftOut, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
 class Past:
-    """A job's past. `edits` has all its revisions, oldest first, and `backfilled` the ranges (first, last) of earlier
-    backfills. `decided` returns whether the leader has decided the fires at a time."""
+    """What is known about a job's past. `edits` has all its revisions, oldest first, and `backfilled` the ranges
+    (first, last) of earlier backfills. `is_decided` returns whether the leader has handled the fire at a time."""
 
     edits: Sequence[Edit]
     executions: Iterable[Execution]
-    backfilled: Sequence[tuple[int, int]]
+    backfilled: Sequence[tuple[TimeNs, TimeNs]]
     exclusions: Exclusions
-    decided: Callable[[int], bool]
+    decided: Callable[[TimeNs], bool]
 
 
-def select_fires(job: Job, start: int, end: int, policy: BackfillPolicy, past: Past) -> Selection:
+def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: Past) -> Selection:
     """Return the fires in (start, end] that a backfill runs, by the job's current definition. The job may be disabled.
 
     Raises ScheduleError, or TooManyFires."""
     job = msgspec.structs.replace(job, disabled=False)
     schedule = compiled(job)
-    known = _Known(past)
+    fire_index = _FireIndex(past)
     selection = Selection()
     fire = next_fire(job, schedule, start)
-    seen = 0
+    fire_count = 0
     while fire is not None and fire <= end:
-        seen += 1
-        if seen > MAX_FIRES:
+        fire_count += 1
+        if fire_count > MAX_FIRES:
             raise TooManyFires
-        reason = known.reason(job, fire, policy)
+        reason = fire_index.omission_reason(job, fire, policy)
         if reason is None:
             selection.fires.append(fire)
         else:
@@ -89,15 +90,15 @@ def select_fires(job: Job, start: int, end: int, policy: BackfillPolicy, past: P
     return selection
 
 
-class _Known:
+class _FireIndex:
     """A job's past, indexed by fire."""
 
     def __init__(self, past: Past) -> None:
         self._past = past
-        self._runs: dict[int, list[Run]] = defaultdict(list)
-        self._idle: set[int] = set()
+        self._runs: dict[TimeNs, list[Run]] = defaultdict(list)
+        self._skipped: set[TimeNs] = set()
         """Fires that did not run."""
-        self._idle_ranges: list[tuple[int, int]] = []
+        self._skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
         """Ranges (first, last) of fires that did not run and share a record."""
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
         for execution in past.executions:
@@ -106,15 +107,15 @@ class _Known:
         for (fire, _), executions in by_run.items():
             run = Run(executions)
             if run.complete and not run.ran:
-                self._idle.add(fire)
+                self._skipped.add(fire)
                 if executions[0].last > fire:
-                    self._idle_ranges.append((fire, executions[0].last))
+                    self._skipped_ranges.append((fire, executions[0].last))
             else:
                 self._runs[fire].append(run)
-        self._since = [edit.since for edit in past.edits]
+        self._edit_times = [edit.since for edit in past.edits]
         self._schedules: dict[int, Schedule | None] = {}
 
-    def reason(self, job: Job, fire: int, policy: BackfillPolicy) -> LeftOut | None:
+    def omission_reason(self, job: Job, fire: TimeNs, policy: BackfillPolicy) -> LeftOut | None:
         """Return why this fire is left out, or None if it isn't."""
         if not self._past.decided(fire):
             return LeftOut.UNDECIDED
@@ -129,20 +130,19 @@ class _Known:
             return LeftOut.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else LeftOut.FAILED
-        then = self._definition(fire)
-        if then is not None and then.shadow:
+        old_job = self._definition_at(fire)
+        if old_job is not None and old_job.shadow:
             return LeftOut.SHADOW
-        if fire in self._idle or _within(fire, self._idle_ranges):
+        if fire in self._skipped or _is_in_ranges(fire, self._skipped_ranges):
             return None
-        backfilled = _within(fire, self._past.backfilled)
-        return LeftOut.FORGOTTEN if backfilled or self._existed(then, fire) else None
+        backfilled = _is_in_ranges(fire, self._past.backfilled)
+        return LeftOut.FORGOTTEN if backfilled or self._had_fire(old_job, fire) else None
 
-    def _definition(self, fire: int) -> Job | None:
-        """Return the job's definition at the time of a fire."""
-        index = bisect_left(self._since, fire) - 1
+    def _definition_at(self, fire: TimeNs) -> Job | None:
+        index = bisect_left(self._edit_times, fire) - 1
         return self._past.edits[index].job if index >= 0 else None
 
-    def _existed(self, job: Job | None, fire: int) -> bool:
+    def _had_fire(self, job: Job | None, fire: TimeNs) -> bool:
         """Return whether the definition at that time had this fire. If so it was decided, even without a record."""
         if job is None:
             return False
@@ -152,44 +152,46 @@ class _Known:
         return schedule is not None and next_fire(job, schedule, fire - 1) == fire
 
 
-def _within(fire: int, ranges: Iterable[tuple[int, int]]) -> bool:
+def _is_in_ranges(fire: TimeNs, ranges: Iterable[tuple[TimeNs, TimeNs]]) -> bool:
     return any(first <= fire <= last for first, last in ranges)
 
 
 # ---- Runs backfills: starts the next fire of each whenever the job can run, up to the requested number at a time.
 #
-# A backfill never takes a place in the queue and never ends other runs. It waits until the job, its concurrency groups
-# and a node are free and no run is queued. Its progress is committed together with each run, so no other leader starts
-# the same fire again.
+# A backfill never enters the queue and never ends other runs. It waits until the job, its concurrency groups and a node
+# are free and no run is queued. Its progress is committed together with each run, so no other leader starts the same
+# fire again.
 
 
-def progress_of(wanted: Backfill, state: JobState) -> BackfillProgress:
+def progress_of(backfill: Backfill, state: JobState) -> BackfillProgress:
     """Return a backfill's progress. The state may still have that of the previous one."""
     progress = state.backfill
-    return BackfillProgress(wanted.since) if progress is None or progress.since != wanted.since else progress
+    return BackfillProgress(backfill.since) if progress is None or progress.since != backfill.since else progress
 
 
-def start_backfills(board: Board, step: Step, now: int) -> None:
+def start_backfills(board: Board, step: Step, now: TimeNs) -> None:
     """Start the next fires of all backfills that can run now, and end those that are complete."""
-    for name, wanted in list(board.backfills.items()):
+    for name, backfill in list(board.backfills.items()):
         job = board.jobs.get(name)
-        if job is None or wanted.since < job.created or name in board.backlogs or not step.room(3):
+        if job is None or backfill.since < job.created or name in board.backlogs or not step.room(3):
             continue
         if name in board.hold.backfills:
-            continue  # so that its fires keep their order, and no more of them run at once than was asked for
+            # Runs of this backfill are still in flight on another cluster. Waiting keeps the fires in order, and their
+            # number within `parallel`.
+            continue
         state = board.state(name)
-        progress = was = progress_of(wanted, state)
-        in_flight = _in_flight(board, name)
-        total = 0 if wanted.cancelled or job.shadow else len(wanted.fires)
-        while progress.started < total and in_flight < wanted.parallel and step.room(3) and _can_start(board, job):
-            fire = wanted.fires[progress.started]
+        progress = old_progress = progress_of(backfill, state)
+        in_flight = _count_in_flight(board, name)
+        total = 0 if backfill.cancelled or job.shadow else len(backfill.fires)
+        while progress.started < total and in_flight < backfill.parallel and step.room(3) and _can_start(board, job):
+            fire = backfill.fires[progress.started]
             decision = Decision(
                 job,
                 fire,
                 Trigger.BACKFILL,
                 group=board.free_group(name, now),
-                env=_environment(job, fire),
-                origin=Origin(wanted.by, wanted.since),
+                env=_schedule_env(job, fire),
+                origin=Origin(backfill.by, backfill.since),
             )
             start(board, step, decision, now)
             progress = msgspec.structs.replace(progress, started=progress.started + 1)
@@ -197,18 +199,16 @@ def start_backfills(board: Board, step: Step, now: int) -> None:
         if progress.started >= total and not in_flight:
             progress = msgspec.structs.replace(progress, ended=now)
             del board.backfills[name]
-        if progress != was:
+        if progress != old_progress:
             step.set_state(board.states, name, msgspec.structs.replace(board.state(name), backfill=progress))
 
 
 def of_backfill(execution: Execution) -> bool:
-    """Whether this is an execution in flight that a backfill started."""
     return execution.trigger is Trigger.BACKFILL and not execution.state.final
 
 
-def _in_flight(board: Board, name: str) -> int:
-    runs = (board.runs[name, group] for group in board.by_job.get(name, ()))
-    return sum(any(map(of_backfill, run.executions.values())) for run in runs)
+def _count_in_flight(board: Board, name: str) -> int:
+    return sum(any(map(of_backfill, run.executions.values())) for run in board.runs.of_job(name))
 
 
 def _can_start(board: Board, job: Job) -> bool:
@@ -218,11 +218,11 @@ def _can_start(board: Board, job: Job) -> bool:
     return missing is None or missing.reason is not Reason.NO_TARGET
 
 
-def _environment(job: Job, fire: int) -> dict[str, str]:
+def _schedule_env(job: Job, fire: TimeNs) -> dict[str, str]:
     """Return the environment that the job's schedules add to this fire."""
     if not any(entry.env for entry in job.schedules):
         return {}
     try:
         return env_at(compiled(job), fire)
     except ScheduleError:
-        return {}  # this version can't read the schedule, so no schedule of the job fires here
+        return {}  # This release can't read the job's schedules.

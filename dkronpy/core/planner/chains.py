@@ -1,4 +1,4 @@
-"""What a broken job means for the jobs that run after it."""
+"""Follows dependencies between jobs to find out which jobs a broken job keeps from running."""
 
 from __future__ import annotations
 
@@ -12,58 +12,59 @@ JobOf = Callable[[str], Job | None]
 
 
 def followed(job: Job) -> Dependency | None:
-    """Return what starts the job, unless it would not run anyway."""
+    """Return the job's dependency on its parents, or None if it has none or would not run anyway."""
     return None if job.disabled or job.shadow else job.dependency
 
 
 def stoppage(state: JobState | None, *, slow: bool = False) -> Problem | None:
-    """Return the job's problem if it fails or doesn't run. Late and long runs still start its dependents, so they only
-    count with `slow`."""
+    """Return the job's problem if it fails or doesn't run. Late and long runs still start the dependent jobs, so they
+    only count with `include_slow`."""
     if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by:
         return None
-    stopping = (Problem.FAILED, Problem.MISSED, *(SLOW if slow else ()))
-    return next((problem for problem in (outage.newest, outage.problem) if problem in stopping), None)
+    blocking = (Problem.FAILED, Problem.MISSED, *(SLOW if slow else ()))
+    return next((problem for problem in (outage.newest, outage.problem) if problem in blocking), None)
 
 
 def broken_above(job: Job, job_of: JobOf, problem_of: Callable[[str], Problem | None]) -> frozenset[str]:
-    """Return the broken ancestors for which a job waits. It doesn't wait for a parent that it follows on failure, nor
-    if any other parent is enough, nor if it would not run anyway."""
-    known: dict[str, frozenset[str]] = {}
+    """Return the broken ancestors that keep a job from running. A parent doesn't count if the job runs on its failure,
+    or if another, working parent is enough."""
+    cache: dict[str, frozenset[str]] = {}
 
-    def above(job: Job) -> frozenset[str]:
-        if job.name not in known:
-            known[job.name] = frozenset()
+    def blockers_of(job: Job) -> frozenset[str]:
+        if job.name not in cache:
+            # The provisional entry ends the recursion if the parents form a loop.
+            cache[job.name] = frozenset()
             if (dependency := followed(job)) is not None:
-                causes = [through(parent) for parent in dependency.parents]
+                causes = [blockers_via(parent) for parent in dependency.parents]
                 if dependency.require is Require.ALL or all(causes):
-                    known[job.name] = frozenset[str]().union(*causes)
-        return known[job.name]
+                    cache[job.name] = frozenset[str]().union(*causes)
+        return cache[job.name]
 
-    def through(parent: Parent) -> frozenset[str]:
+    def blockers_via(parent: Parent) -> frozenset[str]:
         definition = job_of(parent.job)
         if definition is None or parent.on is Outcome.FAILURE:
             return frozenset()
         problem = problem_of(parent.job)
-        stops = problem is not None and (problem is not Problem.FAILED or parent.on is Outcome.SUCCESS)
-        return above(definition) | ({parent.job} if stops else set())
+        blocks = problem is not None and (problem is not Problem.FAILED or parent.on is Outcome.SUCCESS)
+        return blockers_of(definition) | ({parent.job} if blocks else set())
 
-    return above(job)
+    return blockers_of(job)
 
 
 def is_urgent(job: Job, job_of: JobOf, dependents: Mapping[str, Collection[str]]) -> bool:
-    """Whether the job is urgent, or an urgent job can't run unless it succeeds."""
-    waiting, seen = [job], {job.name}
-    for one in waiting:
-        if one.notify.level is Urgency.URGENT:
+    """Return whether the job is urgent, or an urgent job can't run unless this job succeeds."""
+    queue, seen = [job], {job.name}
+    for current in queue:
+        if current.notify.level is Urgency.URGENT:
             return True
-        for name in dependents.get(one.name, ()):
-            if name not in seen and (child := job_of(name)) is not None and _needs(child, one.name):
+        for name in dependents.get(current.name, ()):
+            if name not in seen and (child := job_of(name)) is not None and _requires_success(child, current.name):
                 seen.add(name)
-                waiting.append(child)
+                queue.append(child)
     return False
 
 
-def _needs(job: Job, parent: str) -> bool:
+def _requires_success(job: Job, parent: str) -> bool:
     dependency = followed(job)
     if dependency is None or dependency.condition(parent) is not Outcome.SUCCESS:
         return False

@@ -1,4 +1,4 @@
-"""A job's counters, figures and usual duration."""
+"""Updates the counters and statistics in a job's state, and derives its usual run time from them."""
 
 from __future__ import annotations
 
@@ -10,42 +10,41 @@ from dkronpy.core.model.job import JobState, JobStatus
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.figures import Figures, RunMark
 from dkronpy.core.options.checks import CheckStatus
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 # ---- How long a job's successful runs usually take.
 
 KNOWN: Final = 5
-"""How many runs it takes to know what is usual for a job."""
+"""The number of successful runs from which a job's usual duration is computed."""
 
 
-def usual_duration(state: JobState) -> int | None:
-    """Return how long (ns) a successful run of the job usually takes: the median of the newest ones. None while too few
-    are known."""
-    known = _durations(state)
-    return sorted(known)[KNOWN // 2] if len(known) == KNOWN else None
+def usual_duration(state: JobState) -> DurationNs | None:
+    """Return the median duration of the job's newest successful runs, or None if there are too few."""
+    durations = _recent_durations(state)
+    return sorted(durations)[KNOWN // 2] if len(durations) == KNOWN else None
 
 
-def with_duration(state: JobState, duration: int) -> tuple[int, ...]:
-    """Return the newest durations after another successful run."""
-    return (*_durations(state), duration)[-KNOWN:]
+def with_duration(state: JobState, duration: DurationNs) -> tuple[DurationNs, ...]:
+    return (*_recent_durations(state), duration)[-KNOWN:]
 
 
-def _durations(state: JobState) -> tuple[int, ...]:
+def _recent_durations(state: JobState) -> tuple[DurationNs, ...]:
     """Return the newest durations. Release 0.1 kept only the average of all runs, which stands in for them."""
-    figures = state.figures
-    if state.durations or min(state.success_count, figures.observed) < KNOWN:
+    statistics = state.figures
+    if state.durations or min(state.success_count, statistics.observed) < KNOWN:
         return state.durations
-    return (figures.run_time // figures.observed,) * KNOWN
+    return (statistics.run_time // statistics.observed,) * KNOWN
 
 
-# ---- A job's counters and figures, which its state in the store holds.
+# ---- A job's counters and statistics.
 
 Folded: TypeAlias = tuple[int, int]
-"""How many of a job's observations the digests in the history hold, as (origin of the figures, number)."""
+"""How far the history's digests include a job's run durations, as (`RunStatistics.origin`, observation number)."""
 
 
-def counted(state: JobState, execution: Execution, folded: Folded) -> JobState:
-    """Return the job's state with one more execution that ended, or that should have run and was given up. `folded`
-    observations are dropped from the state, because the history holds them."""
+def counted(state: JobState, execution: Execution, digested: Folded) -> JobState:
+    """Return the job's state with one more execution counted, which has ended or was missed. The observations up to
+    `digested` are dropped from the state, because the history holds them."""
     finished = execution.finished or 0
     if not execution.state.ran:
         return msgspec.structs.replace(
@@ -53,8 +52,8 @@ def counted(state: JobState, execution: Execution, folded: Folded) -> JobState:
             missed_count=state.missed_count + execution.count,
             last_missed=max(state.last_missed or 0, finished),
         )
-    figures = _observe(state.figures, execution, folded)
-    mark = RunMark(
+    statistics = _add_to_statistics(state.figures, execution, digested)
+    summary = RunMark(
         execution.id,
         execution.fire,
         execution.started,
@@ -69,8 +68,8 @@ def counted(state: JobState, execution: Execution, folded: Folded) -> JobState:
             state,
             success_count=state.success_count + 1,
             last_success=max(state.last_success or 0, finished),
-            last_good=_later(state.last_good, mark),
-            figures=figures,
+            last_good=_later_of(state.last_good, summary),
+            figures=statistics,
             longest=max(state.longest, finished - (started or finished)),
             durations=state.durations if started is None else with_duration(state, max(finished - started, 0)),
             outputs=state.outputs + 1 if execution.output_size else 0,
@@ -79,35 +78,35 @@ def counted(state: JobState, execution: Execution, folded: Folded) -> JobState:
         state,
         error_count=state.error_count + 1,
         last_error=max(state.last_error or 0, finished),
-        last_bad=_later(state.last_bad, mark),
-        figures=figures,
+        last_bad=_later_of(state.last_bad, summary),
+        figures=statistics,
     )
 
 
-def _observe(figures: Figures, execution: Execution, folded: Folded) -> Figures:
-    """Add an execution to the figures, with its duration and latency if they are known."""
+def _add_to_statistics(statistics: Figures, execution: Execution, digested: Folded) -> Figures:
+    """Add an execution to the statistics, with its duration and latency if they are known."""
     state = execution.state
-    figures = msgspec.structs.replace(
-        figures,
-        changes=figures.changes + 1,
-        timed_out=figures.timed_out + (state is State.TIMED_OUT),
-        killed=figures.killed + (state is State.KILLED),
-        lost=figures.lost + (state is State.LOST),
-        cpu=figures.cpu + (execution.usage.cpu if execution.usage else 0),
+    statistics = msgspec.structs.replace(
+        statistics,
+        changes=statistics.changes + 1,
+        timed_out=statistics.timed_out + (state is State.TIMED_OUT),
+        killed=statistics.killed + (state is State.KILLED),
+        lost=statistics.lost + (state is State.LOST),
+        cpu=statistics.cpu + (execution.usage.cpu if execution.usage else 0),
     )
     if state is State.LOST or execution.started is None or execution.finished is None:
-        return figures
+        return statistics
     duration = max(execution.finished - execution.started, 0)
     latency = max(execution.started - execution.fire, 0)
-    return figures.observing(duration, latency, folded=folded[1] if folded[0] == figures.origin else 0)
+    return statistics.observing(duration, latency, folded=digested[1] if digested[0] == statistics.origin else 0)
 
 
-def _later(old: RunMark | None, new: RunMark) -> RunMark:
+def _later_of(old: RunMark | None, new: RunMark) -> RunMark:
     return new if old is None or new.finished >= old.finished else old
 
 
 def added(state: JobState, new: JobState, old: JobState) -> JobState:
-    """Return the job's state with the executions by which another state has grown from `old` to `new`."""
+    """Return the job's state with the executions added that `new` counts and `old` does not."""
     successes = new.success_count - old.success_count
     durations = new.durations[-successes:] if successes > 0 else ()
     state = msgspec.structs.replace(
@@ -117,12 +116,12 @@ def added(state: JobState, new: JobState, old: JobState) -> JobState:
         missed_count=state.missed_count + new.missed_count - old.missed_count,
         figures=state.figures.plus(new.figures, old.figures),
         longest=max(state.longest, new.longest),
-        durations=(*_durations(state), *durations)[-KNOWN:],
+        durations=(*_recent_durations(state), *durations)[-KNOWN:],
     )
     return msgspec.structs.replace(
         _with_later_times(state, new),
-        last_good=state.last_good if new.last_good is None else _later(state.last_good, new.last_good),
-        last_bad=state.last_bad if new.last_bad is None else _later(state.last_bad, new.last_bad),
+        last_good=state.last_good if new.last_good is None else _later_of(state.last_good, new.last_good),
+        last_bad=state.last_bad if new.last_bad is None else _later_of(state.last_bad, new.last_bad),
     )
 
 
@@ -146,8 +145,7 @@ def restored(state: JobState, backup: JobState) -> JobState:
     )
 
 
-def uncounted(state: JobState, now: int) -> JobState:
-    """Return the job's state with its counters reset at `now` (ns)."""
+def uncounted(state: JobState, now: TimeNs) -> JobState:
     return msgspec.structs.replace(
         state,
         success_count=0,

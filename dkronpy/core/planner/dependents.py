@@ -1,4 +1,6 @@
-"""What follows the end of a run."""
+"""Handles the end of a run: triggers the jobs that depend on it, and removes it from the store.
+
+The changes go into a step, which is one commit of limited size."""
 
 from __future__ import annotations
 
@@ -14,14 +16,13 @@ from dkronpy.core.model.runs.execution import ParentRun, Trigger
 from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.step import Step
-
-# ---- Removes ended runs from the store, and ephemeral jobs after their first success.
+from dkronpy.core.values.units import TimeNs
 
 
 def leave_store(board: Board, step: Step, run: Run) -> None:
-    """Remove a run that nothing needs any more. An ephemeral job stays until then, because the reports on its run need
-    its definition."""
-    board.remove_run(run.job, run.group)
+    """Remove a run that is no longer needed. An ephemeral job that has succeeded is only deleted now, because the
+    reports about its run need its definition."""
+    board.runs.remove_run(run.job, run.group)
     step.drop_run(run.job, run.group)
     job = board.jobs.get(run.job)
     if job is not None and job.ephemeral and run.succeeded:
@@ -30,30 +31,31 @@ def leave_store(board: Board, step: Step, run: Run) -> None:
 
 # ---- Starts dependent jobs after their parents' runs.
 #
-# The commit that ends a run also records which dependent jobs its end concerns. They start in that step if it has room,
-# or else in the next ones. A job that needs several parents keeps the runs that have met its conditions in its state.
+# The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
+# in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
+# `JobState.met`.
 
 MAX_MET: Final = 20
-"""How many of each parent's newest runs wait for the other parents."""
+"""Only a parent's newest runs wait for the runs of the other parents."""
 
 
 def remember_dependents(board: Board, run: Run, *, success: bool) -> None:
-    """Record which dependent jobs have to learn how this run ended."""
+    """Note in the run which dependent jobs have a condition that its result meets."""
     if all(execution.recalled for execution in run.last_attempts()):
-        return  # they learned it before the store went back to older data, and would run a second time
+        return  # The dependents were triggered before the store went back to older data, and would run twice.
     names = sorted(board.dependents.get(run.job, ()))
-    run.dependents = tuple(name for name in names if _must_learn(board.current(name), run.job, success))
+    run.dependents = tuple(name for name in names if _is_condition_met(board.current(name), run.job, success))
     if run.dependents:
         board.ended_runs.append((run.job, run.group))
 
 
-def _must_learn(job: Job | None, parent: str, success: bool) -> bool:
+def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
     dependency = None if job is None else job.dependency
     condition = None if dependency is None else dependency.condition(parent)
     return condition is not None and condition.met(success=success)
 
 
-def start_dependents(board: Board, step: Step, now: int) -> None:
+def start_dependents(board: Board, step: Step, now: TimeNs) -> None:
     """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     postponed: list[tuple[str, int]] = []
@@ -74,22 +76,27 @@ def start_dependents(board: Board, step: Step, now: int) -> None:
     board.ended_runs.extendleft(reversed(postponed))
 
 
-def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: int) -> None:
-    """Start a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
-    keep the run until then. During a hold, it is only kept: the scheduler in charge knows the other parents' runs."""
+def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: TimeNs) -> None:
+    """Trigger a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
+    store the run in the job's state until then."""
     job = board.jobs.get(name)
     dependency = None if job is None else job.dependency
     if dependency is None or parent.job not in dependency.names:
-        return  # the job was edited or deleted in the meantime
-    started: Sequence[ParentRun] = (parent,)
+        return  # The job was edited or deleted in the meantime.
+    matched: Sequence[ParentRun] = (parent,)
     if not dependency.alone:
         state = board.state(name)
-        met, started = ((*state.met, parent), ()) if board.hold.active else join(dependency, state.met, parent)
+        if board.hold.active:
+            # Another cluster is scheduling, and only that one knows the other parents' runs.
+            met = (*state.met, parent)
+            matched = ()
+        else:
+            met, matched = join(dependency, state.met, parent)
         step.set_state(board.states, name, msgspec.structs.replace(state, met=met))
-    if started:
+    if matched:
         group = board.free_group(name, now)
-        by = ", ".join(f"{run.job}/{run.group}" for run in started)
-        record = TriggerRecord(now, Trigger.PARENT, by, parents=tuple(started))
+        by = ", ".join(f"{run.job}/{run.group}" for run in matched)
+        record = TriggerRecord(now, Trigger.PARENT, by, parents=tuple(matched))
         step.put_trigger(name, group, record)
         board.add_trigger(name, group, record)
         board.own_triggers.add((name, group))
@@ -98,22 +105,22 @@ def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, no
 def join(
     dependency: Dependency, met: Sequence[ParentRun], new: ParentRun
 ) -> tuple[tuple[ParentRun, ...], tuple[ParentRun, ...]]:
-    """Add a parent's run to those that have met their condition. Return the runs that still wait, and those that start
-    the dependent job together.
+    """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and a
+    complete set of one run per parent if there is one.
 
-    The oldest run of each parent counts. A run is dropped when another parent only has runs beyond the window, because
-    nothing can match it any more."""
+    The oldest run of each parent is used first. A run is dropped when all runs of another parent are more than the
+    window later, because it can never be matched."""
     queues: dict[str, list[ParentRun]] = {name: [] for name in dependency.names}
     for run in sorted({*met, new}, key=lambda run: (run.at, run.group)):
         if run.job in queues:
             queues[run.job].append(run)
-    started: tuple[ParentRun, ...] = ()
-    while not started and all(queues.values()):
+    matched: tuple[ParentRun, ...] = ()
+    while not matched and all(queues.values()):
         heads = tuple(queue[0] for queue in queues.values())
-        oldest = max(head.at for head in heads) - dependency.window
-        early = [head for head in heads if head.at < oldest]
-        for head in early or heads:
+        window_start = max(head.at for head in heads) - dependency.window
+        expired = [head for head in heads if head.at < window_start]
+        for head in expired or heads:
             queues[head.job].pop(0)
-        started = () if early else heads
+        matched = () if expired else heads
     waiting = [run for queue in queues.values() for run in queue[-MAX_MET:]]
-    return tuple(sorted(waiting, key=lambda run: (run.at, run.group))), started
+    return tuple(sorted(waiting, key=lambda run: (run.at, run.group))), matched

@@ -1,8 +1,7 @@
-"""Handles runs that have no node: how long they wait for one, and what is recorded if none comes.
+"""Finds the nodes for a run. If there are none, decides how long the run waits and what is recorded in the end.
 
 A run waits for its job's `wait_for_target`. Without that, it waits only for a matching node that is expected back, and
-only until its job's catch-up window ends. Triggers wait by the same rules, except that the catch-up policy only applies
-to scheduled fires."""
+only until the job's catch-up window ends. The catch-up policy applies to fires (scheduled runs), not to triggers."""
 
 from __future__ import annotations
 
@@ -20,26 +19,28 @@ from dkronpy.core.planner.placement.targeting import ANYWHERE, Candidates
 from dkronpy.core.planner.run import MAX_EXECUTIONS, most_executions
 from dkronpy.core.planner.timing.fires import ON_TIME
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 MAX_AWAITING: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
-_FEW: Final = 50
-"""For up to this number of nodes, a run always has room."""
-_NAMED: Final = 5
-"""How many nodes a record names."""
+_MAX_NODES_WITHOUT_SIZE_CHECK: Final = 50
+"""A run on this many nodes always fits into one record of the store."""
+_MAX_LISTED_NODES: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
 class Blocker:
-    """The reason why a run can't start now. `detail` is a text only if nothing but people read it. `away` names
-    matching nodes that are away but may come back."""
+    """The reason why a run can't start now. `detail` is plain text if no program needs to read it. `absent_nodes` are
+    matching nodes that are unavailable but may come back."""
 
     reason: Reason
     detail: Obstacle | str | None = None
     away: Sequence[str] = ()
 
-    def record(self, run: Execution, state: State, *, not_before: int = 0, finished: int | None = None) -> Execution:
-        """Return the record of a run that this keeps from starting."""
+    def record(
+        self, run: Execution, state: State, *, not_before: TimeNs = 0, finished: TimeNs | None = None
+    ) -> Execution:
+        """Return a copy of the run's record with the given state and this reason."""
         obstacle, error = None, self.detail or ""
         if isinstance(error, Obstacle):
             obstacle, error = error, as_error(error)
@@ -55,125 +56,127 @@ class Blocker:
 
 
 def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
-    """Return the nodes for a new run of the job, or why there are none. `run` is its placeholder."""
+    """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size."""
     try:
-        fit = board.candidates.of(job)
+        matches = board.candidates.of(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    nodes = fit.pick(board.rng, board.passed_over(job.name))
+    nodes = matches.pick(board.rng, board.passed_over(job.name))
     if not nodes:
-        away = fit.away or last_node(board.state(job.name), board.candidates)
-        return [], Blocker(Reason.NO_TARGET, lacking(job, fit.refusing), away)
-    if len(nodes) > _FEW:
-        most = MAX_EXECUTIONS
+        away = matches.away or last_node(board.state(job.name), board.candidates)
+        return [], Blocker(Reason.NO_TARGET, lacking(job, matches.refusing), away)
+    if len(nodes) > _MAX_NODES_WITHOUT_SIZE_CHECK:
+        max_nodes = MAX_EXECUTIONS
         if run is not None:
             group = max(job.concurrency_groups, key=len, default="")
-            most = most_executions(msgspec.structs.replace(run, concurrency_group=group), nodes)
-        if len(nodes) > most:
-            detail = f"{len(nodes)} nodes match; a run can have at most {most}"
-            if most < MAX_EXECUTIONS:
+            max_nodes = most_executions(msgspec.structs.replace(run, concurrency_group=group), nodes)
+        if len(nodes) > max_nodes:
+            detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
+            if max_nodes < MAX_EXECUTIONS:
                 detail += " with such long variables and names"
             return [], Blocker(Reason.TOO_MANY_TARGETS, detail)
     return nodes, None
 
 
 def lacking(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
-    """Return why no node can run the job, if some are `refusing` it or nodes may lack its executor."""
+    """Return the obstacle for a job that nodes refuse or whose executor they may lack. `refusing` has (node, reason)
+    pairs. Return None if only the job's tags can be the cause."""
     if job.executor in ANYWHERE and not refusing:
         return None
     by_reason: dict[str, list[str]] = {}
     for node, reason in refusing:
         by_reason.setdefault(reason, []).append(node)
-    refusals = "; ".join(f"on {_named(nodes)}, {reason}" for reason, nodes in [*by_reason.items()][:_NAMED])
+    phrases = [f"on {_join_names(nodes)}, {reason}" for reason, nodes in by_reason.items()]
+    refusals = "; ".join(phrases[:_MAX_LISTED_NODES])
     return Obstacle(executor=job.executor, tagged=bool(job.tags), refusals=refusals)
 
 
 def last_node(state: JobState, candidates: Candidates) -> Sequence[str]:
-    """Return the node that ran the job last, if gossip doesn't know it. Servers that were restarted may not have met it
-    yet, and gossip forgets a failed node after a day."""
-    mark = last_of(state)
-    node = "" if mark is None or mark.external_id else parse_execution_id(mark.id)[2]
+    """Return the node that ran the job last, as a sequence, if gossip doesn't know that node. It may still come back: a
+    restarted server may not have met it yet, and gossip forgets a failed node after a day."""
+    last = last_of(state)
+    node = "" if last is None or last.external_id else parse_execution_id(last.id)[2]
     return (node,) if node and not candidates.knows(node) else ()
 
 
-def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now: int, *, since: int) -> int:
-    """Return until when (ns) a run that should have started at `since` waits for a node. If that is not after `now`,
+def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now: TimeNs, *, since: TimeNs) -> TimeNs:
+    """Return until when a run that should have started at `since` waits for a node. If that is not after `now`,
     the run doesn't wait."""
     if job.wait_for_target or not missing.away:
         return now + job.wait_for_target
     return since + longest_wait(job, board.schedule(job), trigger)
 
 
-def longest_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> int:
-    """Return how long (ns) a run waits for a node that is expected back."""
-    return job.wait_for_target or _window(schedule, 0 if _on_time_only(job, trigger) else job.catchup.window)
+def longest_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> DurationNs:
+    """Return how long a run waits for a node that is expected back."""
+    window = 0 if _forbids_late_start(job, trigger) else job.catchup.window
+    return job.wait_for_target or _max_lateness(schedule, window)
 
 
-def order_expired(board: Board, job: Job, execution: Execution, now: int) -> bool:
-    """Whether it is too late to send an order that its node never got. Only the orders of fires expire, and not if the
-    run has waited for its turn. The catch-up policy doesn't apply: it has let the fire run."""
+def order_expired(board: Board, job: Job, execution: Execution, now: TimeNs) -> bool:
+    """Return whether it is too late to send a dispatch that its node never got. Only first attempts of fires expire,
+    and not if the run has waited for other runs. The catch-up policy has already allowed the run, so it is ignored."""
     if execution.trigger is not Trigger.SCHEDULE or execution.attempt > 1:
         return False
     if execution.waited_for not in ("", Reason.NO_TARGET):
         return False
-    ordered = execution.not_before or execution.decided
-    return now - ordered > (job.wait_for_target or _window(board.schedule(job), job.catchup.window))
+    dispatched_at = execution.not_before or execution.decided
+    return now - dispatched_at > (job.wait_for_target or _max_lateness(board.schedule(job), job.catchup.window))
 
 
 def awaits_its_node(board: Board, execution: Execution) -> bool:
-    """Whether a fire that was not seen to start still waits for its absent node, as it would if it had been due a
-    moment later. Once it is given up, it can't run any more, even if the node then shows that it never started."""
+    """Return whether a dispatched fire should keep waiting for its absent node, as it would if it had been due just
+    after the node disappeared. Giving up is final, even if the node later shows that the run never started."""
     job = board.job_of(execution)
     if job is None or execution.state is not State.DISPATCHED or execution.key in board.kills:
         return False
     if execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY):
         return False
     try:
-        fit = board.candidates.of(job)
-    except ValueError:  # the tags are invalid: see `find_nodes`
+        matches = board.candidates.of(job)
+    except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
-    if execution.node in fit.in_session:  # no step has been planned since the node left, so `fit` is out of date
+    if execution.node in matches.in_session:  # The candidates have not been updated since the node left.
         return True
     until = execution.fire + longest_wait(job, board.schedule(job), execution.trigger)
-    return board.now < until and not fit.in_session and (execution.node, "") in fit.absent
+    return board.now < until and not matches.in_session and (execution.node, "") in matches.absent
 
 
-def _window(schedule: Schedule | None, window: int) -> int:
-    """Return how late (ns) a run may be: `window`, unless the job's schedule has a limit of its own."""
+def _max_lateness(schedule: Schedule | None, window: DurationNs) -> DurationNs:
+    """Return how late a run may be: `window`, unless the job's schedule has a limit of its own."""
     grace = None if schedule is None else schedule.grace
     return max(window if grace is None else grace, ON_TIME)
 
 
-def await_node(run: Execution, missing: Blocker, until: int) -> Execution:
+def await_node(run: Execution, missing: Blocker, until: TimeNs) -> Execution:
     """Return the placeholder of a run that waits for a node."""
     if missing.away:
         missing = Blocker(missing.reason, f"{listed(missing.away, 'is', 'are')} away")
     return missing.record(run, State.QUEUED, not_before=until)
 
 
-def give_up(run: Execution, job: Job, missing: Blocker, now: int) -> Execution:
+def give_up(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> Execution:
     """Return the record of a run that got no node in time."""
     if not missing.away:
         return missing.record(run, State.SKIPPED, finished=now)
-    reason = Reason.NOT_WANTED if _on_time_only(job, run.trigger) else missing.reason
+    reason = Reason.NOT_WANTED if _forbids_late_start(job, run.trigger) else missing.reason
     return Blocker(reason, f"{listed(missing.away, 'was', 'were')} away").record(run, State.MISSED, finished=now)
 
 
-def _on_time_only(job: Job, trigger: Trigger) -> bool:
-    """Whether this is a fire of a job whose catch-up policy doesn't allow late ones."""
+def _forbids_late_start(job: Job, trigger: Trigger) -> bool:
     return trigger is Trigger.SCHEDULE and job.catchup.policy is CatchupPolicy.NONE and not job.wait_for_target
 
 
-def listed(names: Sequence[str], one: str, several: str) -> str:
+def listed(names: Sequence[str], singular: str, plural: str) -> str:
     """Return the names followed by the verb, in its singular or plural form: `a is`, `a and b are`,
     `a, b, c, d, e and 7 more are`."""
-    return f"{_named(names)} {one if len(names) == 1 else several}"
+    return f"{_join_names(names)} {singular if len(names) == 1 else plural}"
 
 
-def _named(names: Sequence[str]) -> str:
+def _join_names(names: Sequence[str]) -> str:
     if len(names) == 1:
         return names[0]
-    more = len(names) - _NAMED
-    shown = [*names[:_NAMED], f"{more} more"] if more > 0 else names
+    more = len(names) - _MAX_LISTED_NODES
+    shown = [*names[:_MAX_LISTED_NODES], f"{more} more"] if more > 0 else names
     return f"{', '.join(shown[:-1])} and {shown[-1]}"

@@ -1,4 +1,4 @@
-"""Gives an order that certainly never started to another node."""
+"""Reassigns an execution to another node after its own node has declined to start it."""
 
 from __future__ import annotations
 
@@ -14,20 +14,19 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.step import Step
 
 MAX_REASON: Final = 300
-"""Characters kept of a node's reason."""
 MAX_DECLINED: Final = 10_000
 """How many bytes of a run's record may be about nodes that have declined it. That is enough for about 80 nodes."""
 
 
 def pass_on(board: Board, step: Step, execution: Execution, reason: str) -> bool:
-    """Replace an ordered execution by the same attempt on another node, and return whether there is one. The old order
-    must never have started, and must not be able to start any more."""
+    """Move a dispatched execution to another node, as the same attempt, and return whether that was possible. The
+    caller must be sure that the execution has not started on the old node, and never will."""
     job, run = board.job_of(execution), board.runs[execution.job, execution.group]
     if job is None or execution.key in board.kills or not _may_change_node(job, execution):
         return False
     declined = Declined(execution.node, reason[:MAX_REASON])
-    noted = [declined, *(each for other in run.executions.values() for each in other.declined)]
-    if len(msgspec.json.encode(noted)) > MAX_DECLINED or not (nodes := _other_nodes(board, job, run)):
+    all_declined = [declined, *(each for other in run.executions.values() for each in other.declined)]
+    if len(msgspec.json.encode(all_declined)) > MAX_DECLINED or not (nodes := _other_nodes(board, job, run)):
         return False
     successor = msgspec.structs.replace(
         execution,
@@ -45,18 +44,19 @@ def pass_on(board: Board, step: Step, execution: Execution, reason: str) -> bool
 
 
 def _may_change_node(job: Job, execution: Execution) -> bool:
-    """Whether the job runs on some of its nodes, and doesn't want this attempt on the node of the previous one."""
+    """Return whether the job's tags select only some of the matching nodes, and this attempt is not tied to one."""
     if job.shadow or (execution.attempt > 1 and job.retry.on is not RetryTarget.ANY):
         return False
     try:
+        # The list makes sure that every tag is validated, even after the first one with a count.
         return any(count is not None for _, count in [*map(split_count, job.tags.values())])
-    except ValueError:  # the tags are invalid: see `find_nodes`
+    except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
 
 
 def _other_nodes(board: Board, job: Job, run: Run) -> list[str]:
-    """Return the best nodes in session that fit the job, and have never had this run, here or at another scheduler."""
-    had = run.nodes.union(() if job.handover is None else job.handover.elsewhere)
-    nodes = [node for node in board.candidates.of(job).in_session if node not in had]
-    passed_over = board.passed_over(job.name)
-    return [node for node in nodes if node not in passed_over] or nodes
+    """Return the preferred connected nodes that match the job and have not had this run from any scheduler."""
+    used_nodes = run.nodes.union(() if job.handover is None else job.handover.elsewhere)
+    nodes = [node for node in board.candidates.of(job).in_session if node not in used_nodes]
+    deprioritized = board.passed_over(job.name)
+    return [node for node in nodes if node not in deprioritized] or nodes

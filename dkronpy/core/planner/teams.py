@@ -1,4 +1,4 @@
-"""Teams: whose jobs are whose, and which channels and concurrency groups they may use.
+"""Decides which team a job belongs to, and which notification channels and concurrency groups a team may use.
 
 Each role that covers only some jobs stands for a team."""
 
@@ -12,7 +12,7 @@ from dkronpy.core.model.nodes.member import Member, value_of
 from dkronpy.core.model.outage import OWNER
 
 Attracted = Callable[[Job], Iterable[str]]
-"""Returns the channels that hear of a job because of what it says about itself, such as its owner."""
+"""Returns the channels whose routing rules match a job, for example by its owner."""
 
 
 class Teams:
@@ -20,11 +20,11 @@ class Teams:
 
     def __init__(self, roles: Iterable[Role] = ()) -> None:
         self._roles = sorted((role for role in roles if not role.for_all), key=lambda role: role.name)
-        self._claims = [pattern for role in self._roles for pattern in role.claims]
+        self._team_patterns = [pattern for role in self._roles for pattern in role.claims]
 
     def of(self, name: str, job: Job | None) -> str:
-        """Return the team of a job: the names of all these roles that cover it; "" if none does. So no role can make a
-        job count for a team that the role is not part of. Of a deleted job, only the name is known."""
+        """Return a job's team: the names of all team roles that cover it, or "" if none does. Using all names keeps a
+        role from making its jobs count for another team. `job` is None for a deleted job."""
         return " ".join(role.name for role in self._roles if role.covers(name, job))
 
     def may_notify(self, role: Role, channel: str) -> bool:
@@ -33,45 +33,46 @@ class Teams:
     def may_join(self, role: Role, group: str) -> bool:
         return self._may_use(role, role.concurrency_groups, group)
 
-    def _may_use(self, role: Role, listed: Sequence[str], name: str) -> bool:
-        """Without a list, a role may use what is named like its jobs, and what is named like those of no team."""
-        if listed:
-            return fits(name, listed)
-        return role.for_all or fits(name, role.jobs) or not fits(name, self._claims)
+    def _may_use(self, role: Role, allowed: Sequence[str], name: str) -> bool:
+        """Return whether a role may use a channel or group. If the role lists no `allowed` names, it may use the names
+        that match its job patterns, and the names that match no team's patterns."""
+        if allowed:
+            return fits(name, allowed)
+        return role.for_all or fits(name, role.jobs) or not fits(name, self._team_patterns)
 
     # ---- Writing a job.
 
-    def refusals(self, access: Access, old: Job | None, new: Job, attracted: Attracted) -> Sequence[Refusal]:
-        """Return the channels and groups that somebody may not give to a job that they may write. It may keep those
-        that it has. `old` is None for a new job."""
+    def refusals(self, access: Access, old: Job | None, new: Job, routed_channels: Attracted) -> Sequence[Refusal]:
+        """Return a refusal for each channel and concurrency group that the caller may not add to a job. The job may
+        keep the ones that it already has. `old` is None for a new job."""
         roles = (role for role in access.roles if role.grants(Need.EDIT) and role.covers(new.name, new))
-        return min(([*self._refusals(role, old, new, attracted)] for role in roles), key=len, default=())
+        return min(([*self._refusals(role, old, new, routed_channels)] for role in roles), key=len, default=())
 
-    def _refusals(self, role: Role, old: Job | None, new: Job, attracted: Attracted) -> Iterator[Refusal]:
-        kept = () if old is None else (*old.notify.channels, *attracted(old))
+    def _refusals(self, role: Role, old: Job | None, new: Job, routed_channels: Attracted) -> Iterator[Refusal]:
+        existing = () if old is None else (*old.notify.channels, *routed_channels(old))
         for field, name in new.notify.named:
-            if name not in kept and not self.may_notify(role, name):
-                yield field, _not_yours(role, "channels", role.channels, name, "channel")
-        if any(name not in kept and not self.may_notify(role, name) for name in attracted(new)):
-            why = f"the job would fit a rule of a channel that role {role.name!r} may not use"
-            yield "notify.to", f"is missing, so {why}: name the job's channels"
+            if name not in existing and not self.may_notify(role, name):
+                yield field, _refusal_message(role, "channels", role.channels, name, "channel")
+        if any(name not in existing and not self.may_notify(role, name) for name in routed_channels(new)):
+            reason = f"the job would fit a rule of a channel that role {role.name!r} may not use"
+            yield "notify.to", f"is missing, so {reason}: name the job's channels"
         for index, name in enumerate(new.concurrency_groups):
             if (old is None or name not in old.concurrency_groups) and not self.may_join(role, name):
-                message = _not_yours(role, "concurrency_groups", role.concurrency_groups, name, "group")
+                message = _refusal_message(role, "concurrency_groups", role.concurrency_groups, name, "group")
                 yield f"concurrency_groups.{index}", message
 
 
-def _not_yours(role: Role, field: str, listed: Sequence[str], name: str, noun: str) -> str:
-    if listed:
-        return f"must be {' or '.join(listed)}, because role {role.name!r} allows nothing else"
+def _refusal_message(role: Role, field: str, allowed: Sequence[str], name: str, noun: str) -> str:
+    if allowed:
+        return f"must be {' or '.join(allowed)}, because role {role.name!r} allows nothing else"
     fix = f"choose one from dkron {noun} list, or have an administrator set the {field} of role {role.name!r}"
     return f"{name!r} is a name of another team: {fix}"
 
 
 def may_run_on(role: Role, node: Member) -> bool:
-    """Whether the tags that a role demands of jobs can choose this node, and it is not reserved for other users."""
+    """Return whether a role's required tags can select this node, and the node allows one of the role's users."""
     tagged = all(key in node.tags and fits(node.tags[key], (value_of(tag),)) for key, tag in role.tags.items())
     if not (tagged and role.users and node.limits is not None and node.limits.users):
         return tagged
-    own, allowed = [pattern.partition(":")[0] for pattern in role.users], node.limits.users
-    return any(fits(name, allowed) for name in own) or any(fits(name, own) for name in allowed)
+    role_users, allowed = [pattern.partition(":")[0] for pattern in role.users], node.limits.users
+    return any(fits(name, allowed) for name in role_users) or any(fits(name, role_users) for name in allowed)

@@ -1,4 +1,6 @@
-"""Schedules: parse a text and compute its fires. Reads only the files of time zones, and no clock."""
+"""Parses schedules and computes their fires, the times at which a job is due. Start with `parser.py` and `base.py`.
+
+This package reads no clock, and no files except those of time zones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The interface of schedules, and its simple implementations."""
+"""The `Schedule` interface, which computes fires (the times at which a job is due), and its simple implementations."""
 
 from __future__ import annotations
 
@@ -8,16 +8,11 @@ from typing import Final, Protocol
 import msgspec
 
 from dkronpy.core.schedule.zones import LAST_SECOND, Zone
-from dkronpy.core.values.units import SECOND
-
-# ---- The interface that every schedule implements.
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 
 class Schedule(Protocol):
-    """A rule for when to fire. Schedules are immutable, hashable and thread-safe.
-
-    All times are in ns since the epoch, in UTC.
-    """
+    """A rule for when to fire. Schedules are immutable, hashable and thread-safe."""
 
     @property
     def zone(self) -> Zone:
@@ -25,15 +20,15 @@ class Schedule(Protocol):
         ...
 
     @property
-    def grace(self) -> int | None:
-        """How late (ns) a fire can start, regardless of the job's catch-up; None if catch-up decides."""
+    def grace(self) -> DurationNs | None:
+        """How late a fire may still start, or None if the job's catch-up setting decides that."""
         ...
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         """Return the first fire after ``after``; None if there is none before 2262, where 64-bit ns end."""
         ...
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         """Return the number of fires in (``after``, ``until``]."""
         ...
 
@@ -42,16 +37,16 @@ class Schedule(Protocol):
         """Whether ``count`` is computed by arithmetic. Otherwise it steps through the fires, which can be slow."""
         ...
 
-    def sources(self, fire: int) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[Source]:
         """Return the basic schedules behind the fire at ``fire``. The first one is the one to show."""
         ...
 
 
 class Source(msgspec.Struct, frozen=True, gc=False):
-    """Where a fire comes from: the basic schedule ``schedule`` fires at ``time`` (ns), before any spread."""
+    """The basic schedule that causes a fire, and the fire's ``time`` before any `ShiftedSchedule` delays it."""
 
     schedule: Schedule
-    time: int
+    time: TimeNs
     env: Mapping[str, str] = {}
     """Environment variables for the run."""
 
@@ -60,27 +55,27 @@ class Atom(msgspec.Struct, frozen=True, gc=False):
     """Base class of basic schedules, which do not combine others."""
 
     @property
-    def grace(self) -> int | None:
+    def grace(self) -> DurationNs | None:
         return None
 
     @property
     def arithmetic(self) -> bool:
         return True
 
-    def sources(self: Schedule, fire: int) -> Sequence[Source]:
+    def sources(self: Schedule, fire: TimeNs) -> Sequence[Source]:
         return (Source(self, fire),)
 
 
-def upcoming(schedule: Schedule, after: int, count: int) -> list[int]:
+def upcoming(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs]:
     """Return the first ``count`` fires after ``after``; fewer if the schedule ends."""
-    fires: list[int] = []
+    fires: list[TimeNs] = []
     while len(fires) < count and (fire := schedule.next(after)) is not None:
         fires.append(fire)
         after = fire
     return fires
 
 
-def env_at(schedule: Schedule, fire: int) -> dict[str, str]:
+def env_at(schedule: Schedule, fire: TimeNs) -> dict[str, str]:
     """Return the environment variables that a fire gives to its run. If several schedules fire, the last one wins."""
     if isinstance(schedule, Atom):
         return {}
@@ -90,38 +85,38 @@ def env_at(schedule: Schedule, fire: int) -> dict[str, str]:
 # ---- Simple schedules: at an interval, once, or never.
 
 END: Final = LAST_SECOND * SECOND
-"""The end of all schedules (ns): no fire is at or after this time."""
+"""No fire is at or after this time."""
 
 
 class Every(Atom, frozen=True, gc=False):
-    """Fires at multiples of ``interval`` ns since the epoch, so the times are the same on every server."""
+    """Fires at multiples of ``interval`` since the epoch, so the times are the same on every server."""
 
-    interval: int
+    interval: DurationNs
     zone: Zone
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         fire = (after // self.interval + 1) * self.interval
         return fire if fire < END else None
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         return max(0, min(until, END - 1) // self.interval - after // self.interval)
 
 
 class Once(Atom, frozen=True, gc=False):
-    """Fires once, at ``at``. ``late`` is its grace."""
+    """Fires once, at the time ``at``."""
 
-    at: int
-    late: int | None
+    at: TimeNs
+    late: DurationNs | None
     zone: Zone
 
     @property
-    def grace(self) -> int | None:
+    def grace(self) -> DurationNs | None:
         return self.late
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         return self.at if after < self.at else None
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         return int(after < self.at <= until)
 
 
@@ -130,10 +125,10 @@ class Never(Atom, frozen=True, gc=False):
 
     zone: Zone
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         return None
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         return 0
 
 
@@ -141,31 +136,31 @@ class Never(Atom, frozen=True, gc=False):
 
 
 class Shifted(msgspec.Struct, frozen=True):
-    """Fires ``shift`` ns after each fire of ``schedule``."""
+    """Delays each fire of ``schedule`` by ``shift``."""
 
     schedule: Schedule
-    shift: int
+    shift: DurationNs
 
     @property
     def zone(self) -> Zone:
         return self.schedule.zone
 
     @property
-    def grace(self) -> int | None:
+    def grace(self) -> DurationNs | None:
         return self.schedule.grace
 
     @property
     def arithmetic(self) -> bool:
         return self.schedule.arithmetic
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         fire = self.schedule.next(after - self.shift)
         return None if fire is None or fire + self.shift >= END else fire + self.shift
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         return self.schedule.count(after - self.shift, min(until, END - 1) - self.shift)
 
-    def sources(self, fire: int) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[Source]:
         return self.schedule.sources(fire - self.shift)
 
 
@@ -186,17 +181,17 @@ class Several(msgspec.Struct, frozen=True):
         return self.parts[0].schedule.zone
 
     @property
-    def grace(self) -> int | None:
+    def grace(self) -> DurationNs | None:
         return self.parts[0].schedule.grace
 
     @property
     def arithmetic(self) -> bool:
         return len(self.parts) == 1 and self.parts[0].schedule.arithmetic
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         return min((fire for part in self.parts if (fire := part.schedule.next(after)) is not None), default=None)
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         if len(self.parts) == 1:
             return self.parts[0].schedule.count(after, until)
         total = 0
@@ -204,7 +199,7 @@ class Several(msgspec.Struct, frozen=True):
             total, after = total + 1, fire
         return total
 
-    def sources(self, fire: int) -> Sequence[Source]:
+    def sources(self, fire: TimeNs) -> Sequence[Source]:
         return [
             msgspec.structs.replace(source, env={**source.env, **part.env})
             for part in self.parts

@@ -1,4 +1,6 @@
-"""Parse the events of an iCalendar file (RFC 5545) into spans of time."""
+"""Converts the events of an iCalendar file (RFC 5545) to the spans of time in which a calendar excludes jobs.
+
+A "local" time is what a zone's wall clock shows, in seconds since that clock's 1970-01-01."""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ from dkronpy.core.schedule.zones import DAY, LAST_SECOND, Zone
 from dkronpy.core.values.units import SECOND
 
 MAX_RECURRING: Final = 500
-"""The most recurring events. Each of them is checked for every fire, while all others are checked at once."""
+"""Recurring events are limited because each is checked for every scheduled run. One-off events share one look-up."""
 
 
 class CalendarEvent(msgspec.Struct, frozen=True):
@@ -50,42 +52,41 @@ class Events(msgspec.Struct, frozen=True):
 
 
 def parse_events(text: str, zone: Zone, *, explicit: bool = True) -> Events:
-    """Return the events of a file. ``zone`` is for days, and for times without a time zone; if it is not ``explicit``,
-    the zone that the file names for such times comes first.
+    """Return the events of a file. ``zone`` applies to whole days and to times without a zone. Unless
+    ``zone_is_explicit``, the file's X-WR-TIMEZONE takes precedence for such times.
 
-    Cancelled events cover nothing, nor does free time (events marked transparent). Only if the file would then cover
-    nothing at all, its free days count: files of public holidays consist of them. Raises ScheduleError with the number
-    of the event."""
+    Cancelled events and free time (events marked transparent) cover nothing. Free whole days only count if the file
+    would otherwise cover nothing, because files of public holidays consist of them. Raises ScheduleError."""
     root = parse_components(text)
-    parents = list(_parents(root))
+    parents = list(_event_containers(root))
     zones = FileZones(part for parent in parents for part in parent.components if part.name == "VTIMEZONE")
     events = [(parent, part) for parent in parents for part in parent.components if part.name == "VEVENT"]
     entries = [
-        _Entry(number, part, zones, zone, "" if explicit else parent.value("X-WR-TIMEZONE"))
+        _VEvent(number, part, zones, zone, "" if explicit else parent.value("X-WR-TIMEZONE"))
         for number, (parent, part) in enumerate(events, 1)
     ]
     if not entries:
         raise ScheduleError("there are no events: add BEGIN:VEVENT … END:VEVENT", "icalendar")
-    entries = _latest(entries)
-    changes: defaultdict[str, list[_Entry]] = defaultdict(list)
+    entries = _latest_revisions(entries)
+    overrides: defaultdict[str, list[_VEvent]] = defaultdict(list)
     for entry in entries:
         if entry.replaces:
-            changes[entry.uid].append(entry)
-    held = [entry for entry in entries if not entry.cancelled]
-    free_days = [entry for entry in held if entry.free and entry.whole_days]
-    covering = _covering((entry for entry in held if not entry.free), changes)
-    return Events(covering, len(free_days)) if covering else Events(_covering(free_days, changes), 0)
+            overrides[entry.uid].append(entry)
+    active = [entry for entry in entries if not entry.cancelled]
+    free_days = [entry for entry in active if entry.free and entry.whole_days]
+    covering = _build_events((entry for entry in active if not entry.free), overrides)
+    return Events(covering, len(free_days)) if covering else Events(_build_events(free_days, overrides), 0)
 
 
-def _parents(component: Component) -> Iterator[Component]:
-    """Yield all components that can contain events: not those in events."""
+def _event_containers(component: Component) -> Iterator[Component]:
+    """Yield the component and all its descendants, except events and their content."""
     yield component
     for part in component.components:
         if part.name != "VEVENT":
-            yield from _parents(part)
+            yield from _event_containers(part)
 
 
-def _latest(entries: list[_Entry]) -> list[_Entry]:
+def _latest_revisions(entries: list[_VEvent]) -> list[_VEvent]:
     """Leave out events that a later revision replaces."""
     newest: defaultdict[tuple[str, str], int] = defaultdict(int)
     for entry in entries:
@@ -96,17 +97,16 @@ def _latest(entries: list[_Entry]) -> list[_Entry]:
     return [entry for entry in entries if not entry.uid or entry.revision == newest[entry.uid, entry.replaces]]
 
 
-def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) -> tuple[CalendarEvent, ...]:
-    """Return the events that cover any time. ``changes`` has the entries that replace some occurrences, by their
-    event."""
+def _build_events(entries: Iterable[_VEvent], overrides: Mapping[str, list[_VEvent]]) -> tuple[CalendarEvent, ...]:
+    """Return the events that cover any time. ``overrides`` has the entries that replace occurrences, by UID."""
     events: list[CalendarEvent] = []
     recurring = 0
     for entry in entries:
         try:
-            spans = entry.spans(changes.get(entry.uid, []))
+            spans = entry.spans(overrides.get(entry.uid, []))
         except ScheduleError as error:
-            place = f"line {entry.part.line}" + (f", {entry.summary[:60]!r}" if entry.summary else "")
-            raise ScheduleError(f"event {entry.number}: {error} ({place})", "icalendar") from error
+            location = f"line {entry.part.line}" + (f", {entry.summary[:60]!r}" if entry.summary else "")
+            raise ScheduleError(f"event {entry.number}: {error} ({location})", "icalendar") from error
         recurring += any(isinstance(span, RecurringSpans) for span in spans)
         if recurring > MAX_RECURRING:
             raise ScheduleError(f"more than {MAX_RECURRING} recurring events: remove some", "icalendar")
@@ -115,8 +115,8 @@ def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) ->
     return tuple(events)
 
 
-class _Entry:
-    """A VEVENT: an event, or what replaces one of its occurrences. The UID says which entries belong together."""
+class _VEvent:
+    """A VEVENT, which is an event or an override of one of its occurrences. Related entries share a UID."""
 
     def __init__(self, number: int, part: Component, zones: FileZones, zone: Zone, floating: str) -> None:
         self.number: Final = number
@@ -124,8 +124,8 @@ class _Entry:
         self.summary: Final = unescaped(part.value("SUMMARY"))
         self.uid: Final = part.value("UID")
         self.replaces: Final = part.value("RECURRENCE-ID") if self.uid else ""
-        self.continues: Final = any(line.parameter("RANGE") for line in part.all("RECURRENCE-ID"))
-        """Whether it also replaces all later occurrences."""
+        self.applies_to_future: Final = any(line.parameter("RANGE") for line in part.all("RECURRENCE-ID"))
+        """Whether the override also applies to all later occurrences."""
         revision = part.value("SEQUENCE")
         self.revision: Final = int(revision) if re.fullmatch(r"\d{1,9}", revision, re.ASCII) else 0
         self.cancelled: Final = part.value("STATUS").upper() == "CANCELLED"
@@ -133,45 +133,48 @@ class _Entry:
         self.whole_days: Final = part.value("DTSTART").upper()[8:] in ("", "T000000", "T000000Z")
         self._zones: Final = zones
         self._zone: Final = zone
-        self._floating: Final = floating
-        """The zone of times without one. Empty: the zone of days."""
+        self._floating_zone: Final = floating
+        """The name of the zone for times that have none. If it is empty, ``_zone`` applies."""
 
-    def spans(self, changes: Iterable[_Entry]) -> tuple[FixedSpans | RecurringSpans, ...]:
-        """Return what the event covers, without the occurrences that ``changes`` replace."""
+    def spans(self, overrides: Iterable[_VEvent]) -> tuple[FixedSpans | RecurringSpans, ...]:
+        """Return what the event covers, without the occurrences that ``overrides`` replace."""
         start, length = self.start(), self.length()
-        clock = start.where or self._zone
+        zone = start.where or self._zone
         replaced = [
-            (_occurrence(moment, start, clock), change)
-            for change in changes
+            (_occurrence_time(moment, start, zone), override)
+            for override in overrides
             if not self.replaces
-            for moment in change._moments("RECURRENCE-ID")
+            for moment in override._moments("RECURRENCE-ID")
         ]
-        removed = [_occurrence(moment, start, clock) for moment in self._moments("EXDATE")]
-        rule = with_dates(self._rule(start, clock), (), [*removed, *(moment for moment, _ in replaced)])
-        dates = [(start.on(clock), length), *((moment.on(clock), own or length) for moment, own in self._dates(clock))]
-        series: list[tuple[Rule, _Length]] = []
-        later = [(moment.on(clock), change) for moment, change in replaced if change.continues]
-        for since, change in sorted(later, key=itemgetter(0), reverse=True):
-            if change._rules() or change.part.all("RDATE"):  # it has its own dates
-                dates = [(local, held) for local, held in dates if local < since]
-            elif not change.cancelled:
-                shift = change.start().on(clock) - since
-                series.append((ShiftedRule(**msgspec.structs.asdict(rule), since=since, shift=shift), change.length()))
-            ended = tuple(msgspec.structs.replace(each, until=min(each.until, since - 1)) for each in rule.rules)
-            rule = msgspec.structs.replace(rule, rules=ended)
+        removed = [_occurrence_time(moment, start, zone) for moment in self._moments("EXDATE")]
+        rule = with_dates(self._rule(start, zone), (), [*removed, *(moment for moment, _ in replaced)])
+        dates = [(start.on(zone), length)]
+        dates += [(moment.on(zone), own_length or length) for moment, own_length in self._dates(zone)]
+        series: list[tuple[Rule, _EventLength]] = []
+        range_overrides = [(moment.on(zone), override) for moment, override in replaced if override.applies_to_future]
+        # An override of "this and all future" occurrences splits the series. Cut the rule at each, the latest first.
+        for since, override in sorted(range_overrides, key=itemgetter(0), reverse=True):
+            if override._rules() or override.part.all("RDATE"):  # The override brings its own dates.
+                dates = [(local, duration) for local, duration in dates if local < since]
+            elif not override.cancelled:
+                shift = override.start().on(zone) - since
+                shifted = ShiftedRule(**msgspec.structs.asdict(rule), since=since, shift=shift)
+                series.append((shifted, override.length()))
+            truncated = tuple(msgspec.structs.replace(each, until=min(each.until, since - 1)) for each in rule.rules)
+            rule = msgspec.structs.replace(rule, rules=truncated)
         series.append((rule, length))
-        single = fixed_spans(
+        one_off = fixed_spans(
             (begin * SECOND, end * SECOND)
-            for local, held in dates
+            for local, duration in dates
             if local not in rule.removed and local // DAY not in rule.removed_days
-            if (begin := clock.to_utc(local)) < (end := held.end(local, clock))
+            if (begin := zone.to_utc(local)) < (end := duration.end(local, zone))
         )
         recurring = [
-            RecurringSpans(each, held.seconds * SECOND, held.by_clock)
-            for each, held in series
-            if each.rules and held.seconds
+            RecurringSpans(each, duration.seconds * SECOND, duration.by_clock)
+            for each, duration in series
+            if each.rules and duration.seconds
         ]
-        return (*((single,) if single.ranges else ()), *recurring)
+        return (*((one_off,) if one_off.ranges else ()), *recurring)
 
     def start(self) -> Moment:
         """Return when the event begins for the first time."""
@@ -180,27 +183,28 @@ class _Entry:
             raise ScheduleError("DTSTART is missing: write one such as DTSTART;VALUE=DATE:20261224")
         return start
 
-    def length(self) -> _Length:
+    def length(self) -> _EventLength:
         """Return how long each occurrence lasts."""
         start = self.start()
         duration = self.part.value("DURATION")
         if (end := next(self._moments("DTEND"), None)) is not None:
-            length = _between("DTEND", start, end, start.where or self._zone)
+            length = _length_between("DTEND", start, end, start.where or self._zone)
         else:
-            length = _duration("DURATION", duration) if duration else _Length(0, False)
-        return length if length.seconds or not start.whole_day else _Length(DAY, True)
+            length = _parse_length("DURATION", duration) if duration else _EventLength(0, False)
+        return length if length.seconds or not start.whole_day else _EventLength(DAY, True)
 
-    def _rule(self, start: Moment, clock: Zone) -> Rule:
+    def _rule(self, start: Moment, zone: Zone) -> Rule:
         """Return when the event recurs by its rules."""
         rules = self._rules()
-        rule = combined_rule(rules, start.local, clock)
+        rule = combined_rule(rules, start.local, zone)
+        # A search that finds nothing although a rule has no end date has hit the limit on its steps.
         if rules and rule.next_local(start.local) >= LAST_SECOND <= max(each.until for each in rule.rules):
             raise ScheduleError(f"RRULE: nothing matches within {MAX_LEAPS:,} steps of {rules[0][:80]!r}")
         return rule
 
     def _rules(self) -> list[str]:
         """Return the event's rules. An entry that replaces a single occurrence has none."""
-        lines = self.part.all("RRULE") if self.continues or not self.replaces else []
+        lines = self.part.all("RRULE") if self.applies_to_future or not self.replaces else []
         # Some programs write empty rules, or escape the commas.
         return [re.sub(r"[\\\s]", "", line.value) for line in lines if line.value]
 
@@ -215,7 +219,7 @@ class _Entry:
         moment = parse_moment(line.name, text.strip(), any_year=True)
         name = line.parameter("TZID")
         if line.name == "DTSTART" and not moment.whole_day:
-            name = name or self._floating
+            name = name or self._floating_zone
         if moment.where is not None or not name:
             return moment
         try:
@@ -226,7 +230,7 @@ class _Entry:
                 return moment
             raise
 
-    def _dates(self, clock: Zone) -> Iterator[tuple[Moment, _Length | None]]:
+    def _dates(self, zone: Zone) -> Iterator[tuple[Moment, _EventLength | None]]:
         """Yield the additional dates, and how long the event lasts then if that differs."""
         for line in self.part.all("RDATE"):
             for text in filter(None, line.value.split(",")):
@@ -235,45 +239,45 @@ class _Entry:
                 if not period:
                     yield moment, None
                 elif end[:1] in "Pp+-":
-                    yield moment, _duration(line.name, end)
+                    yield moment, _parse_length(line.name, end)
                 else:
-                    yield moment, _between(line.name, moment, self._moment(line, end), clock)
+                    yield moment, _length_between(line.name, moment, self._moment(line, end), zone)
 
 
-class _Length(NamedTuple):
+class _EventLength(NamedTuple):
     """How long an event lasts. ``by_clock`` means on the local clock, where a day can have 23 or 25 hours."""
 
     seconds: int
     by_clock: bool
 
-    def end(self, local: int, clock: Zone) -> int:
+    def end(self, local: int, zone: Zone) -> int:
         """Return the second (since the epoch) at which an occurrence ends that begins at ``local``."""
         if self.by_clock:
-            return clock.to_utc(min(local + self.seconds, LAST_SECOND))
-        return clock.to_utc(local) + self.seconds
+            return zone.to_utc(min(local + self.seconds, LAST_SECOND))
+        return zone.to_utc(local) + self.seconds
 
 
-def _between(name: str, start: Moment, end: Moment, clock: Zone) -> _Length:
+def _length_between(name: str, start: Moment, end: Moment, zone: Zone) -> _EventLength:
     if by_clock := start.whole_day or end.whole_day or start.local < DAY:
         seconds = end.local - start.local
     else:
-        seconds = (end.where or clock).to_utc(end.local) - (start.where or clock).to_utc(start.local)
+        seconds = (end.where or zone).to_utc(end.local) - (start.where or zone).to_utc(start.local)
     if seconds < 0:
         raise ScheduleError(f"{name} is before {'its start' if name == 'RDATE' else 'DTSTART'}: correct one of them")
-    return _Length(seconds, by_clock)
+    return _EventLength(seconds, by_clock)
 
 
-def _duration(name: str, text: str) -> _Length:
+def _parse_length(name: str, text: str) -> _EventLength:
     seconds = duration_seconds(text.upper().removeprefix("+"))
     if seconds is None:
         raise ScheduleError(f"{name} {text[:40]!r} is invalid: write one such as P1D or PT2H30M")
-    return _Length(min(seconds, LAST_SECOND), "T" not in text.upper())
+    return _EventLength(min(seconds, LAST_SECOND), "T" not in text.upper())
 
 
-def _occurrence(moment: Moment, start: Moment, clock: Zone) -> Moment:
-    """Return which occurrence of an event a time means. For events of whole days some programs write midnight, in a
-    zone of their own."""
+def _occurrence_time(moment: Moment, start: Moment, zone: Zone) -> Moment:
+    """Return the time that identifies an occurrence. For all-day events, some programs write midnight in an arbitrary
+    zone instead of a date."""
     if not start.whole_day or moment.whole_day:
         return moment
-    local = moment.on(clock) if moment.local % DAY else moment.local
+    local = moment.on(zone) if moment.local % DAY else moment.local
     return Moment(local // DAY * DAY, None, True)

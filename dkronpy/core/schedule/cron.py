@@ -1,4 +1,4 @@
-"""Cron expressions."""
+"""Parses the fields of cron expressions into bit masks, and finds the local times that match them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL
 # ---- Parse one field of a cron expression into a bit mask of its values.
 
 LAST: Final = 0
-"""In ``nth``: the last such weekday of the month."""
+"""In `CronValues.nth`, this stands for the last such weekday of the month."""
 
 
 class Field(msgspec.Struct, frozen=True, gc=False):
@@ -27,9 +27,11 @@ class Field(msgspec.Struct, frozen=True, gc=False):
     name: str
     low: int
     high: int
-    column: int  # its position in croniter
-    modulus: int  # how many values from ``low`` on H can pick; only days that all months have
-    names: str = ""  # of the values from ``low`` on, such as JAN
+    column: int
+    modulus: int
+    """How many values from ``low`` on a hashed item (``H``) can pick. It only picks days that every month has."""
+    names: str = ""
+    """The names of the values from ``low`` on, separated by spaces."""
 
 
 SECOND: Final = Field("second", 0, 59, 5, 60)
@@ -40,9 +42,9 @@ MONTH: Final = Field("month", 1, 12, 3, 12, "JAN FEB MAR APR MAY JUN JUL AUG SEP
 WEEKDAY: Final = Field("day of week", 0, 7, 4, 7, "SUN MON TUE WED THU FRI SAT")
 FIELDS: Final = (SECOND, MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
 
-_ITEM: Final = re.compile(r"(\*|\d{1,4}|[A-Z]{3})(?:-(\d{1,4}|[A-Z]{3}))?(?:/(\d{1,4}))?")
-_NTH: Final = re.compile(r"(\d|[A-Z]{3})#(\d)")
-_LAST_WEEKDAY: Final = re.compile(r"(\d)L|L(\d)")
+_ITEM_PATTERN: Final = re.compile(r"(\*|\d{1,4}|[A-Z]{3})(?:-(\d{1,4}|[A-Z]{3}))?(?:/(\d{1,4}))?")
+_NTH_PATTERN: Final = re.compile(r"(\d|[A-Z]{3})#(\d)")
+_LAST_WEEKDAY_PATTERN: Final = re.compile(r"(\d)L|L(\d)")
 
 
 class Values(msgspec.Struct, frozen=True, gc=False):
@@ -52,9 +54,8 @@ class Values(msgspec.Struct, frozen=True, gc=False):
     star: bool
     """Whether the text starts with a star. Debian's rules for days and daylight saving time depend on it."""
     last: bool = False
-    """Day of month only: includes the last day of the month."""
     nth: tuple[tuple[int, int], ...] = ()
-    """Day of week only: (weekday, which one in the month: 1 to 5 or LAST)."""
+    """For items such as ``1#2`` and ``5L``: pairs of a weekday and its occurrence in the month, from 1 to 5."""
 
 
 @functools.lru_cache(maxsize=4096)
@@ -68,25 +69,25 @@ def expand(text: str, field: Field) -> Values:
     for item in text.split(","):
         if field is DAY_OF_MONTH and item == "L":
             last = True
-        elif field is WEEKDAY and (match := _NTH.fullmatch(item) or _LAST_WEEKDAY.fullmatch(item)):
+        elif field is WEEKDAY and (match := _NTH_PATTERN.fullmatch(item) or _LAST_WEEKDAY_PATTERN.fullmatch(item)):
             weekday, number = value_of(field, match[1] or match[2]) % 7, LAST if "L" in item[:2] else int(item[-1])
             if number > 5 or "#0" in item:
                 raise fault(field, item, "a month has at most five of each weekday: write #1 to #5")
             nth.append((weekday, number))
         else:
-            for value in _croniter(field, _checked(field, item)):
+            for value in _expand_with_croniter(field, _validate_item(field, item)):
                 mask |= 1 << (value % 7 if field is WEEKDAY else value)
     return Values(mask, text.startswith("*"), last, tuple(sorted(set(nth))))
 
 
-def _checked(field: Field, item: str) -> str:
+def _validate_item(field: Field, item: str) -> str:
     """Return an item in a form that croniter reads correctly. Raises ScheduleError if it is invalid."""
-    match = _ITEM.fullmatch(item)
+    match = _ITEM_PATTERN.fullmatch(item)
     if match is None or (match[1] == "*" and match[2]):
         if (short := _with_short_names(field, item)) != item:
-            expand(short, field)  # says what else is wrong
+            expand(short, field)  # This raises if there is another problem.
             raise ScheduleError(f"{field.name} {item!r}: write {short}")
-        raise fault(field, item, _hint(item))
+        raise fault(field, item, _explain_invalid(item))
     start, end, step = match.groups()
     size = 7 if field is WEEKDAY else field.high - field.low + 1
     if step and not 1 <= int(step) <= size:
@@ -100,10 +101,10 @@ def _checked(field: Field, item: str) -> str:
         high = 7  # FRI-SUN
     if low > high:
         if field is DAY_OF_MONTH and step:
-            why = "write the days as a list, as months differ in length"
+            problem = "write the days as a list, as months differ in length"
         else:
-            why = f"write {_in_two(field, low, high, int(step or 1), named=start.isalpha())}"
-        raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {why}")
+            problem = f"write {_split_reversed_range(field, low, high, int(step or 1), named=start.isalpha())}"
+        raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {problem}")
     # croniter reads a range from a value to itself as the whole field.
     return str(low) if low == high else f"{low}-{high}" + (f"/{step}" if step else "")
 
@@ -118,26 +119,26 @@ def _with_short_names(field: Field, item: str) -> str:
     return re.sub(r"[A-Z]{2,}", short, item)
 
 
-def _in_two(field: Field, low: int, high: int, step: int, *, named: bool) -> str:
+def _split_reversed_range(field: Field, low: int, high: int, step: int, *, named: bool) -> str:
     """Write a reversed range such as 22-6 or FRI-MON as two, with the same values."""
     if field is WEEKDAY and 7 in (low, high or 7):  # Sunday is 0 at the start of a range, and 7 at its end
-        return _written(field, range(low % 7, (high or 7) + 1, step), named=named)
+        return _format_values(field, range(low % 7, (high or 7) + 1, step), named=named)
     bottom, top = (1, 7) if field is WEEKDAY else (field.low, field.high)
     before = range(low, top + 1, step)
     after = range(before[-1] + step - top - 1 + bottom, high + 1, step)
-    return ",".join(_written(field, part, named=named) for part in (before, after) if part)
+    return ",".join(_format_values(field, part, named=named) for part in (before, after) if part)
 
 
-def _written(field: Field, values: range, *, named: bool) -> str:
+def _format_values(field: Field, values: range, *, named: bool) -> str:
     """Write values as a range or a list."""
     names = field.names.split()
-    shown = [names[(value - field.low) % len(names)] if named else str(value) for value in values]
-    if len(shown) <= 2 and (values.step > 1 or len(shown) == 1):
-        return ",".join(shown)
-    return f"{shown[0]}-{shown[-1]}" + (f"/{values.step}" if values.step > 1 else "")
+    labels = [names[(value - field.low) % len(names)] if named else str(value) for value in values]
+    if len(labels) <= 2 and (values.step > 1 or len(labels) == 1):
+        return ",".join(labels)
+    return f"{labels[0]}-{labels[-1]}" + (f"/{values.step}" if values.step > 1 else "")
 
 
-def _croniter(field: Field, item: str) -> list[int]:
+def _expand_with_croniter(field: Field, item: str) -> list[int]:
     """Return the values of a valid item."""
     columns = ["*"] * len(FIELDS)
     columns[field.column] = item
@@ -151,13 +152,13 @@ def value_of(field: Field, text: str) -> int:
     if text in names:
         return names.index(text) + field.low
     if not text.isdecimal():
-        raise fault(field, text, _hint(text))
+        raise fault(field, text, _explain_invalid(text))
     if not field.low <= int(text) <= field.high:
         raise fault(field, text, "midnight is 0" if field is HOUR and text == "24" else "it is out of range")
     return int(text)
 
 
-def _hint(item: str) -> str:
+def _explain_invalid(item: str) -> str:
     if re.match(r"[HR](?![A-Z])", item):
         return "write H, H(1-5), H/5 or H(1-5)/5 for a value derived from the job's name"
     if "W" in item and not re.search(r"[A-Z]{3}", item):
@@ -167,8 +168,7 @@ def _hint(item: str) -> str:
     return "it is invalid"
 
 
-def fault(field: Field, item: str, why: str) -> ScheduleError:
-    """Return the error for an invalid item."""
+def fault(field: Field, item: str, problem: str) -> ScheduleError:
     allowed = f"{field.low}-{field.high}"
     if field.names:
         allowed += f" or {field.names[:3]}-{field.names[-3:]}"
@@ -176,23 +176,25 @@ def fault(field: Field, item: str, why: str) -> ScheduleError:
         allowed += " (0 and 7 are Sunday), 5L for the last Friday, 1#2 for the second Monday"
     if field is DAY_OF_MONTH:
         allowed += ", L for the last day"
-    return ScheduleError(f"{field.name} {item!r}: {why}. Allowed: {allowed}, and * , - /")
+    return ScheduleError(f"{field.name} {item!r}: {problem}. Allowed: {allowed}, and * , - /")
 
 
 # ---- The days that match a cron expression.
 #
-# There are 28 shapes of months: four lengths and seven first weekdays. A rule has a mask of days for each shape, and a
-# table of the months that have any. The Gregorian calendar repeats after 400 years, so the table covers those: it finds
-# the next month even if it is 40 years ahead (29 February on a given weekday), and a rule without any month never
-# fires.
+# A month has one of 28 shapes: four lengths times seven first weekdays. `CronDays` has a mask of matching days for each
+# shape, and a table of the months with any match. The table covers 400 years, after which the calendar repeats. So a
+# search is fast even if the next match is 40 years ahead (29 February on a given weekday), and an empty table proves
+# that the expression never matches.
 
 _FIRST_YEAR: Final = 1969
-"""The local year at the epoch west of Greenwich. Months are counted from its January, for 400 years."""
+"""Months are counted from January of this year, because west of Greenwich the Unix epoch falls in 1969."""
 _FIRST_DAYS: Final = tuple(
     date(_FIRST_YEAR + month // 12, month % 12 + 1, 1).toordinal() - EPOCH_ORDINAL for month in range(400 * 12 + 1)
 )
 """The first day of each month, in days since the epoch."""
-_SHAPES: Final = bytes((first + 4) % 7 * 4 + after - first - 28 for first, after in itertools.pairwise(_FIRST_DAYS))
+_MONTH_SHAPES: Final = bytes(
+    (first + 4) % 7 * 4 + after - first - 28 for first, after in itertools.pairwise(_FIRST_DAYS)
+)
 """The shape of each month: 4 · first weekday (Sunday is 0) + length - 28."""
 
 
@@ -211,31 +213,31 @@ class Days(msgspec.Struct, frozen=True, gc=False):
         if self.every:
             return day
         start = date.fromordinal(day + EPOCH_ORDINAL)
-        month = _month(start)
+        month = _month_index(start)
         if self.months[month]:
-            days = self.shapes[_SHAPES[month]] >> start.day
+            days = self.shapes[_MONTH_SHAPES[month]] >> start.day
             if days:
                 return day + lowest(days)
         month = self.months.find(1, month + 1)
         if month < 0:
             return _FIRST_DAYS[-1]
-        return _FIRST_DAYS[month] + lowest(self.shapes[_SHAPES[month]]) - 1
+        return _FIRST_DAYS[month] + lowest(self.shapes[_MONTH_SHAPES[month]]) - 1
 
     def count(self, first: int, end: int) -> int:
         """Return how many days of the set are in [first, end)."""
         if self.every:
             return end - first
-        month, total = _month(date.fromordinal(first + EPOCH_ORDINAL)), 0
+        month, total = _month_index(date.fromordinal(first + EPOCH_ORDINAL)), 0
         while first < end:
             after = _FIRST_DAYS[month + 1]
             if self.months[month]:
-                days = self.shapes[_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
+                days = self.shapes[_MONTH_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
                 total += (days & ((1 << min(after, end) - first) - 1)).bit_count()
             first, month = after, month + 1
         return total
 
 
-def _month(day: date) -> int:
+def _month_index(day: date) -> int:
     return (day.year - _FIRST_YEAR) * 12 + day.month - 1
 
 
@@ -250,46 +252,41 @@ def matching_days(day: Values, month: Values, weekday: Values) -> Days | None:
     for first in range(7):
         for length in range(28, 32):
             in_month = day.mask & ((2 << length) - 1) | (day.last << length)
-            in_week = _weekdays(weekday, first, length)
+            in_week = _weekday_mask(weekday, first, length)
             shapes.append(in_month & in_week if day.star or weekday.star else in_month | in_week)
-    months = _months(month.mask, bytes(map(bool, shapes)))
+    months = _month_table(month.mask, bytes(map(bool, shapes)))
     if 1 not in months:
         return None
-    whole = all(shape == (2 << (index % 4 + 28)) - 2 for index, shape in enumerate(shapes))
-    return Days(months, tuple(shapes), every=whole and 0 not in months)
+    has_all_days = all(shape == (2 << (index % 4 + 28)) - 2 for index, shape in enumerate(shapes))
+    return Days(months, tuple(shapes), every=has_all_days and 0 not in months)
 
 
 @functools.lru_cache(maxsize=4096)
-def _months(named: int, shapes: bytes) -> bytes:
-    """Return the table of months whose number is in the mask ``named`` and whose shape is 1 in ``shapes``. Cached, so
-    that rules share it."""
-    table = bytearray(len(_SHAPES))
-    for number in bits(named):
-        table[number - 1 :: 12] = _SHAPES[number - 1 :: 12].translate(shapes.ljust(256))
+def _month_table(month_mask: int, shapes: bytes) -> bytes:
+    """Return the table of the months that are in ``month_mask`` and whose shape is 1 in ``shapes``. It is cached so
+    that schedules share the memory."""
+    table = bytearray(len(_MONTH_SHAPES))
+    for number in bits(month_mask):
+        table[number - 1 :: 12] = _MONTH_SHAPES[number - 1 :: 12].translate(shapes.ljust(256))
     return bytes(table)
 
 
-def _weekdays(weekday: Values, first: int, length: int) -> int:
+def _weekday_mask(weekday: Values, first: int, length: int) -> int:
     """Return the mask of matching days in a month of ``length`` days that begins with the weekday ``first``."""
-    wanted = 0
+    mask = 0
     for number in range(7):
-        of_month = range((number - first) % 7 + 1, length + 1, 7)
+        occurrences = range((number - first) % 7 + 1, length + 1, 7)
         if weekday.mask >> number & 1:
-            wanted |= sum(1 << day for day in of_month)
+            mask |= sum(1 << day for day in occurrences)
         for nth in (nth for which, nth in weekday.nth if which == number):
-            if nth <= len(of_month):
-                wanted |= 1 << of_month[nth - 1]  # LAST is 0, which gives the last day
-    return wanted
-
-
-def is_leap(year: int) -> bool:
-    """Return whether the year has a 29 February."""
-    return year % 4 == 0 and (year % 100 != 0 or year % 400 == 0)
+            if nth <= len(occurrences):
+                mask |= 1 << occurrences[nth - 1]  # LAST_IN_MONTH is 0, which gives index -1.
+    return mask
 
 
 # ---- Cron expressions, evaluated with bit masks on the local clock.
 #
-# A schedule whose minute or hour field starts with a star follows elapsed time; any other has fixed local times.
+# When clocks change, a schedule whose minute or hour field starts with a star follows elapsed time (`local_clock.py`).
 
 
 class Cron(ClockSchedule, frozen=True, gc=False):
@@ -302,9 +299,9 @@ class Cron(ClockSchedule, frozen=True, gc=False):
         day, time = divmod(local, DAY)
         matching = self.days.next(day)
         if matching == day:
-            fits = self.times.next(time)
-            if fits >= 0:
-                return day * DAY + fits
+            time_of_day = self.times.next(time)
+            if time_of_day >= 0:
+                return day * DAY + time_of_day
             matching = self.days.next(day + 1)
         return matching * DAY + self.times.next(0)
 

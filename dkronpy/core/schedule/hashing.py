@@ -1,7 +1,7 @@
-"""Derive values from a job's name: `H`, `R` and `~` in cron fields, and the spread of jobs.
+"""Derives pseudo-random values from a job's name, so that jobs with the same schedule don't all start at once.
 
-A name always gives the same values, on every server and in every version.
-"""
+In cron fields, `H` and `R` (from the dsari scheduler) and `~` (from Dkron) stand for such values. A name must always
+give the same values, on every server and in every release."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule.cron import FIELDS, WEEKDAY, Field, fault, value_of
 from dkronpy.core.schedule.errors import ScheduleError
 
-_HASHED: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
-_DAYS: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
+_HASHED_ITEM_PATTERN: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
+_WEEKDAY_NAMES: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")
 
 
-def draw(job: str, place: str, size: int) -> int:
-    """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``place``
+def draw(job: str, salt: str, size: int) -> int:
+    """Return a number in [0, ``size``), derived from ``job`` with BLAKE2b. Numbers for different values of ``salt``
     (at most 16 characters) are independent."""
-    digest = hashlib.blake2b(_bytes(job), digest_size=8, person=place.encode()).digest()
+    digest = hashlib.blake2b(_encode_name(job), digest_size=8, person=salt.encode()).digest()
     return int.from_bytes(digest, "big") % size
 
 
 def crc(job: str) -> int:
-    """Return the 32 bits from which dsari derives everything."""
-    return zlib.crc32(_bytes(job))
+    """Return the checksum of a job's name from which dsari derives all hashed values."""
+    return zlib.crc32(_encode_name(job))
 
 
 def earlier_weekday(schedule: str, job: str) -> str:
@@ -39,14 +39,14 @@ def earlier_weekday(schedule: str, job: str) -> str:
     words = ("H H * * H" if schedule.strip().lower() == "@weekly" else schedule).split()
     if len(words) not in (5, 6) or words[4].upper() != "H":
         return ""
-    drawn = crc(job) >> WEEKDAY.column
-    then, now = drawn % 8 % 7, drawn % 7
-    if then == now:
+    hashed = crc(job) >> WEEKDAY.column
+    old_day, new_day = hashed % 8 % 7, hashed % 7
+    if old_day == new_day:
         return ""
-    words[4] = WEEKDAY.names.split()[then]
+    words[4] = WEEKDAY.names.split()[old_day]
     return (
-        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {_DAYS[then]}; here, as with other versions, it runs on "
-        f"{_DAYS[now]}: to keep {_DAYS[then]}, write {' '.join(words)}"
+        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {_WEEKDAY_NAMES[old_day]}; here, as with other versions, "
+        f"it runs on {_WEEKDAY_NAMES[new_day]}: to keep {_WEEKDAY_NAMES[old_day]}, write {' '.join(words)}"
     )
 
 
@@ -59,14 +59,14 @@ def resolve(texts: Sequence[str], job: str, hash: Hash) -> tuple[str, ...]:
     total = sum(map(ord, job))
     resolved: list[str] = []
     for text, field in zip(texts, FIELDS, strict=True):
-        items = [_resolved(item, field, job, hash) for item in text.upper().split(",")]
+        items = [_resolve_item(item, field, job, hash) for item in text.upper().split(",")]
         resolved.append(",".join(items).replace("~", str(total % field.modulus + field.low)))
     return tuple(resolved)
 
 
-def _resolved(item: str, field: Field, job: str, hash: Hash) -> str:
+def _resolve_item(item: str, field: Field, job: str, hash: Hash) -> str:
     """Replace the ``H`` or ``R`` of an item with its value."""
-    match = _HASHED.fullmatch(item)
+    match = _HASHED_ITEM_PATTERN.fullmatch(item)
     if match is None:
         return item
     kind, first, last, step = match.groups()
@@ -79,24 +79,24 @@ def _resolved(item: str, field: Field, job: str, hash: Hash) -> str:
         if field is WEEKDAY and last == "SUN" and start:
             end = 7  # FRI-SUN
         if start > end:
-            why = f"write {kind}({first}-{high}) or {kind}({low}-{last})" if not step else "it can't have a step"
-            raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {why}")
+            fix = f"write {kind}({first}-{high}) or {kind}({low}-{last})" if not step else "it can't have a step"
+            raise ScheduleError(f"{field.name} {item!r}: the range is reversed: {fix}")
         low, high = start, end
     if kind == "H" and hash is Hash.DSARI:
-        value = _dsari(field, crc(job) >> field.column, low, high, int(step or 0), ranged=first is not None)
+        value = _dsari_value(field, crc(job) >> field.column, low, high, int(step or 0), ranged=first is not None)
     else:
         span = high - low + 1 if first else field.modulus
         value = low + draw(job, f"{kind} {field.name}", min(span, int(step)) if step else span)
     return f"{value}-{max(value, high)}/{step}" if step else str(value)
 
 
-def _dsari(field: Field, drawn: int, low: int, high: int, step: int, *, ranged: bool) -> int:
-    """Return the value that dsari uses, quirks included: all fields use the same bits, and a step has one start too
-    many. ``ranged`` says whether the schedule has the range, as in ``H(1-5)``."""
+def _dsari_value(field: Field, hashed: int, low: int, high: int, step: int, *, ranged: bool) -> int:
+    """Return the value that dsari uses, with its quirks: all fields use the same bits, and ``H/n`` picks from one start
+    value too many. ``ranged`` says whether the item has an explicit range, as in ``H(1-5)``."""
     if step:
-        return drawn % (step - field.low + 1) + field.low + (low if ranged else 0)
-    return drawn % (high - low + 1) + low
+        return hashed % (step - field.low + 1) + field.low + (low if ranged else 0)
+    return hashed % (high - low + 1) + low
 
 
-def _bytes(job: str) -> bytes:
+def _encode_name(job: str) -> bytes:
     return job.encode(errors="surrogatepass")

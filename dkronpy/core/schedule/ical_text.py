@@ -1,4 +1,4 @@
-"""The parts of iCalendar files: text, durations and time zones."""
+"""The low-level parsing of iCalendar files: their lines and components, durations, and time zone definitions."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from dkronpy.core.schedule.zones import DAY, LAST_SECOND, Zone, zone
 
 # ---- ISO 8601 durations.
 
-_DURATION: Final = re.compile(
+_DURATION_PATTERN: Final = re.compile(
     r"P(?:(\d{1,6})W)?(?:(\d{1,6})D)?(?:T(?:(\d{1,6})H)?(?:(\d{1,6})M)?(?:(\d{1,9})S)?)?", re.ASCII
 )
 
 
 def duration_seconds(text: str) -> int | None:
     """Return the seconds of a duration such as ``P1DT12H``; None if it is invalid."""
-    match = _DURATION.fullmatch(text)
+    match = _DURATION_PATTERN.fullmatch(text)
     if match is None:
         return None
     weeks, days, hours, minutes, seconds = (int(number or 0) for number in match.groups())
@@ -36,12 +36,14 @@ def duration_seconds(text: str) -> int | None:
 # ---- The text of iCalendar files (RFC 5545): components such as VEVENT, with their properties.
 
 MAX_DEPTH: Final = 20
-_LINE_END: Final = re.compile(r"\r\n?|\n")
-_PROPERTY: Final = re.compile(r'([^\s;:"]++)\s*+((?:;(?:"[^"]*+"|[^":])*+)?+):(.*+)', re.DOTALL)
-_TIME: Final = re.compile(r"(DTSTART|DTEND|RDATE|EXDATE|RECURRENCE-ID)\s*+((?:;.*)?):([^:]*+)", re.IGNORECASE)
-"""Their values have no colons. Some programs write time zones with colons, but without quotes."""
-_PARAMETER: Final = re.compile(r';\s*+([^\s=;]++)\s*+=\s*+("[^"]*+"|[^;]*+)')
-_ESSENTIAL: Final = {
+_LINE_END_PATTERN: Final = re.compile(r"\r\n?|\n")
+_PROPERTY_PATTERN: Final = re.compile(r'([^\s;:"]++)\s*+((?:;(?:"[^"]*+"|[^":])*+)?+):(.*+)', re.DOTALL)
+_TIME_PROPERTY_PATTERN: Final = re.compile(
+    r"(DTSTART|DTEND|RDATE|EXDATE|RECURRENCE-ID)\s*+((?:;.*)?):([^:]*+)", re.IGNORECASE
+)
+"""Times contain no colon, so this splits at the last one. Some programs write zone names with unquoted colons."""
+_PARAMETER_PATTERN: Final = re.compile(r';\s*+([^\s=;]++)\s*+=\s*+("[^"]*+"|[^;]*+)')
+_ESSENTIAL_PROPERTIES: Final = {
     "VCALENDAR": {"VERSION", "PRODID", "X-WR-CALNAME", "X-WR-TIMEZONE"},
     "VEVENT": {"UID", "SUMMARY", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE", "RECURRENCE-ID"}
     | {"SEQUENCE", "STATUS", "TRANSP"},
@@ -50,12 +52,12 @@ _ESSENTIAL: Final = {
     "DAYLIGHT": {"DTSTART", "RRULE", "RDATE", "TZOFFSETFROM", "TZOFFSETTO"},
 }
 """The components and properties that determine the times of events."""
-_DEFAULTS: Final = frozenset({"SEQUENCE:0", "STATUS:CONFIRMED", "TRANSP:OPAQUE"})
-_ESCAPED: Final = re.compile(r"\\(.)")
+_DEFAULT_LINES: Final = frozenset({"SEQUENCE:0", "STATUS:CONFIRMED", "TRANSP:OPAQUE"})
+_ESCAPE_PATTERN: Final = re.compile(r"\\(.)")
 
 
 class Property(msgspec.Struct, frozen=True, gc=False):
-    """One property, in the upper case that names have."""
+    """One content line of a file. ``name`` is in upper case."""
 
     name: str
     parameters: str
@@ -65,19 +67,18 @@ class Property(msgspec.Struct, frozen=True, gc=False):
 
     def parameter(self, name: str) -> str:
         """Return a parameter's value without quotes; empty if it is missing."""
-        for key, value in _PARAMETER.findall(self.parameters) if self.parameters else ():
+        for key, value in _PARAMETER_PATTERN.findall(self.parameters) if self.parameters else ():
             if key.upper() == name:
                 return value.strip().strip('"')
         return ""
 
 
 class Component(msgspec.Struct):
-    """The lines between BEGIN and END, and the number of the first one."""
+    """A block between BEGIN and END. ``line`` is the number of its first line."""
 
     name: str
     line: int
     properties: dict[str, list[Property]] = {}
-    """By name."""
     components: list[Component] = []
 
     def all(self, name: str) -> Sequence[Property]:
@@ -91,7 +92,7 @@ class Component(msgspec.Struct):
 
 def unescaped(value: str) -> str:
     r"""Return the text that a value stands for: `\,` is a comma."""
-    return _ESCAPED.sub(lambda match: " " if match[1] in "nN" else match[1], value)
+    return _ESCAPE_PATTERN.sub(lambda match: " " if match[1] in "nN" else match[1], value)
 
 
 def parse_components(text: str) -> Component:
@@ -100,8 +101,10 @@ def parse_components(text: str) -> Component:
     Raises ScheduleError if an event is not complete."""
     root = Component("", 1)
     path = [root]
-    for number, line in _unfolded(text):
-        match = (_TIME.fullmatch(line) if line[:1] in "DREdre" else None) or _PROPERTY.fullmatch(line)
+    for number, line in _unfold_lines(text):
+        # Testing the first letter avoids trying the pattern for time properties on most lines.
+        time_match = _TIME_PROPERTY_PATTERN.fullmatch(line) if line[:1] in "DREdre" else None
+        match = time_match or _PROPERTY_PATTERN.fullmatch(line)
         if match is None:
             continue
         name, value = match[1].upper(), match[3].strip()
@@ -125,49 +128,49 @@ def parse_components(text: str) -> Component:
 
 def shortened(text: str) -> str:
     """Return the text without parts that don't affect the times of events, such as descriptions and alarms."""
-    return "".join(f"{line}\n" for part in parse_components(text).components for line in _essential(part))
+    return "".join(f"{line}\n" for part in parse_components(text).components for line in _essential_lines(part))
 
 
-def _essential(component: Component) -> Iterator[str]:
-    names = _ESSENTIAL.get(component.name, ())
+def _essential_lines(component: Component) -> Iterator[str]:
+    names = _ESSENTIAL_PROPERTIES.get(component.name, ())
     if names:
         yield f"BEGIN:{component.name}"
     for name, lines in component.properties.items():
         if name in names:
-            yield from (line.text for line in lines if len(lines) > 1 or line.text.upper() not in _DEFAULTS)
+            yield from (line.text for line in lines if len(lines) > 1 or line.text.upper() not in _DEFAULT_LINES)
     if component.name != "VEVENT":
         for part in component.components:
-            yield from _essential(part)
+            yield from _essential_lines(part)
     if names:
         yield f"END:{component.name}"
 
 
-def _check_complete(open: list[Component]) -> None:
-    for component in open:
+def _check_complete(unclosed: list[Component]) -> None:
+    for component in unclosed:
         if component.name == "VEVENT":
             raise ScheduleError(f"the BEGIN:VEVENT in line {component.line} has no END:VEVENT: add it", "icalendar")
 
 
-def _unfolded(text: str) -> Iterator[tuple[int, str]]:
+def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
     """Yield each line with its number. A line that begins with white space continues the one before."""
-    whole: list[str] = []
+    pieces: list[str] = []
     first = 1
-    for number, line in enumerate(_LINE_END.split(textwrap.dedent(text.removeprefix("\ufeff"))), 1):
-        if line[:1] in (" ", "\t") and whole:
-            whole.append(line[1:])
+    for number, line in enumerate(_LINE_END_PATTERN.split(textwrap.dedent(text.removeprefix("\ufeff"))), 1):
+        if line[:1] in (" ", "\t") and pieces:
+            pieces.append(line[1:])
         elif line.strip():
-            if whole:
-                yield first, "".join(whole).strip()
-            whole, first = [line], number
-    if whole:
-        yield first, "".join(whole).strip()
+            if pieces:
+                yield first, "".join(pieces).strip()
+            pieces, first = [line], number
+    if pieces:
+        yield first, "".join(pieces).strip()
 
 
 # ---- The time zones of an iCalendar file. It can define its own ones, under any name (VTIMEZONE).
 
 MAX_CHANGES: Final = 2000
-"""The most changes of offset in a zone. Two a year until 2262 are 586."""
-_OFFSET: Final = re.compile(r"([+-]?)([01]\d|2[0-3])([0-5]\d)([0-5]\d)?", re.ASCII)
+"""The limit for one zone. Two changes a year from 1970 to 2262 would be 586."""
+_OFFSET_PATTERN: Final = re.compile(r"([+-]?)([01]\d|2[0-3])([0-5]\d)([0-5]\d)?", re.ASCII)
 
 
 class FileZones:
@@ -177,15 +180,15 @@ class FileZones:
     ``/mozilla.org/20050126_1/``. Any other name means what the file defines, else what it means in Windows."""
 
     def __init__(self, definitions: Iterator[Component]) -> None:
-        self._definitions: Final = {_key(part.value("TZID")): part for part in definitions}
-        self._found: Final[dict[str, Zone]] = {}
+        self._definitions: Final = {_normalize_name(part.value("TZID")): part for part in definitions}
+        self._cache: Final[dict[str, Zone]] = {}
 
     def find(self, name: str) -> Zone:
         """Return the zone. Raises ScheduleError if it is neither known nor defined, or the definition is invalid."""
-        key = _key(name)
-        if key not in self._found:
-            self._found[key] = self._find(key)
-        return self._found[key]
+        key = _normalize_name(name)
+        if key not in self._cache:
+            self._cache[key] = self._find(key)
+        return self._cache[key]
 
     def _find(self, name: str) -> Zone:
         path = name.split("/")
@@ -195,7 +198,7 @@ class FileZones:
             except ScheduleError:
                 continue
         if name in self._definitions:
-            return _defined(name, self._definitions[name])
+            return _parse_vtimezone(name, self._definitions[name])
         try:
             return zone(windows_zone(name) or name)
         except ScheduleError:
@@ -204,37 +207,37 @@ class FileZones:
             ) from None
 
 
-def _key(name: str) -> str:
+def _normalize_name(name: str) -> str:
     return unescaped(name.strip())
 
 
-def _defined(name: str, definition: Component) -> Zone:
+def _parse_vtimezone(name: str, definition: Component) -> Zone:
     """Return the zone that a VTIMEZONE describes."""
     changes: dict[int, int] = {}
-    before: dict[int, int] = {}
+    old_offsets: dict[int, int] = {}
     for part in definition.components:
         if part.name in ("STANDARD", "DAYLIGHT"):
-            old, new = (_offset(name, part, key) for key in ("TZOFFSETFROM", "TZOFFSETTO"))
-            for start in _starts(part, old):
+            old, new = (_parse_offset(name, part, key) for key in ("TZOFFSETFROM", "TZOFFSETTO"))
+            for start in _transition_times(part, old):
                 changes[start - old] = new
-                before[start - old] = old
+                old_offsets[start - old] = old
                 if len(changes) > MAX_CHANGES:
                     raise ScheduleError(f"the VTIMEZONE {name[:64]!r} changes its offset too often")
     if not changes:
         raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no STANDARD part: export the calendar again")
     times = sorted(changes)
-    return _made(name, before[times[0]], [(time, changes[time]) for time in times])
+    return _build_zone(name, old_offsets[times[0]], [(time, changes[time]) for time in times])
 
 
-def _starts(part: Component, offset: int) -> Iterator[int]:
-    """Yield when a part of a VTIMEZONE begins to apply, on the clock that it replaces."""
+def _transition_times(part: Component, offset: int) -> Iterator[int]:
+    """Yield the times at which a STANDARD or DAYLIGHT part begins, in seconds on the previous local clock."""
     start = parse_moment("DTSTART", part.value("DTSTART"), any_year=True).local
     yield start
     for line in part.all("RDATE"):
         for text in line.value.split(","):
             yield parse_moment("RDATE", text, any_year=True).local
     if rules := [line.value for line in part.all("RRULE")]:
-        rule = combined_rule(rules, start, _made("", offset, []))
+        rule = combined_rule(rules, start, _build_zone("", offset, []))
         # The last change before 1970 determines the offset at that time.
         time = rule.next_local(max(start, -400 * DAY))
         while time < LAST_SECOND:
@@ -242,20 +245,20 @@ def _starts(part: Component, offset: int) -> Iterator[int]:
             time = rule.next_local(time + 1)
 
 
-def _offset(name: str, part: Component, key: str) -> int:
-    match = _OFFSET.fullmatch(part.value(key))
+def _parse_offset(name: str, part: Component, key: str) -> int:
+    match = _OFFSET_PATTERN.fullmatch(part.value(key))
     if match is None:
         raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has no valid {key}: write one such as +0100")
     seconds = int(match[2]) * 3600 + int(match[3]) * 60 + int(match[4] or 0)
     return -seconds if match[1] == "-" else seconds
 
 
-def _made(name: str, offset: int, changes: list[tuple[int, int]]) -> Zone:
+def _build_zone(name: str, offset: int, changes: list[tuple[int, int]]) -> Zone:
     """Return a zone that has an offset until the first of its changes: (second since the epoch, new offset)."""
     offsets = list(dict.fromkeys((offset, *(new for _, new in changes))))
     if len(offsets) > 255:
         raise ScheduleError(f"the VTIMEZONE {name[:64]!r} has too many offsets")
-    # The format of time zone files (RFC 8536), version 2: an empty part for version 1, the data, no rule for later.
+    # ZoneInfo only reads TZif files (RFC 8536). This builds one of version 2, with an empty version 1 block and footer.
     empty = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 0, 0)
     head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, len(changes), len(offsets), 1)
     times = struct.pack(f">{len(changes)}q", *(time for time, _ in changes))

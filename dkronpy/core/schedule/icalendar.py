@@ -1,8 +1,7 @@
-"""Parse iCalendar rules (RFC 5545): lines of DTSTART, RRULE, RDATE and EXDATE that make one schedule.
+"""Parses a schedule that is written as iCalendar lines (RFC 5545): DTSTART, RRULE, RDATE and EXDATE.
 
 As in dateutil, missing parts of a rule come from its DTSTART. Without DTSTART, a start is derived from the job's name,
-so it never changes.
-"""
+so it never changes. Times are in seconds since 1970-01-01 on a zone's local clock."""
 
 from __future__ import annotations
 
@@ -25,13 +24,13 @@ from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND, Zone, z
 
 MAX_COUNT: Final = 10_000
 MAX_INTERVAL: Final = 10_000_000
-_CYCLE: Final = 146_097
-"""The days in 400 years, after which the calendar repeats."""
-_LINE: Final = re.compile(r"(DTSTART|RRULE|RDATE|EXDATE)((?:;[^:;]*)*):(.*)", re.ASCII | re.IGNORECASE)
-_MOMENT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)(?:T(\d\d)(\d\d)(\d\d)(Z?))?", re.ASCII)
-_WEEKDAY: Final = re.compile(r"([+-]?\d{1,2})?(MO|TU|WE|TH|FR|SA|SU)")
-_WEEKDAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
-_RANGES: Final[dict[str, tuple[int, int]]] = {
+_DAYS_IN_400_YEARS: Final = 146_097
+"""The calendar repeats after this many days."""
+_LINE_PATTERN: Final = re.compile(r"(DTSTART|RRULE|RDATE|EXDATE)((?:;[^:;]*)*):(.*)", re.ASCII | re.IGNORECASE)
+_TIME_PATTERN: Final = re.compile(r"(\d{4})(\d\d)(\d\d)(?:T(\d\d)(\d\d)(\d\d)(Z?))?", re.ASCII)
+_WEEKDAY_PATTERN: Final = re.compile(r"([+-]?\d{1,2})?(MO|TU|WE|TH|FR|SA|SU)")
+_WEEKDAY_NAMES: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+_PART_RANGES: Final[dict[str, tuple[int, int]]] = {
     "BYSECOND": (0, 59),
     "BYMINUTE": (0, 59),
     "BYHOUR": (0, 23),
@@ -41,8 +40,8 @@ _RANGES: Final[dict[str, tuple[int, int]]] = {
     "BYMONTH": (1, 12),
     "BYSETPOS": (-366, 366),
 }
-_PARTS: Final = ("FREQ", "UNTIL", "COUNT", "INTERVAL", *_RANGES, "BYDAY", "WKST")
-_FORBIDDEN: Final[dict[str, tuple[Frequency, ...]]] = {
+_PART_NAMES: Final = ("FREQ", "UNTIL", "COUNT", "INTERVAL", *_PART_RANGES, "BYDAY", "WKST")
+_FORBIDDEN_FREQUENCIES: Final[dict[str, tuple[Frequency, ...]]] = {
     "BYWEEKNO": tuple(frequency for frequency in Frequency if frequency is not Frequency.YEARLY),
     "BYYEARDAY": (Frequency.MONTHLY, Frequency.WEEKLY, Frequency.DAILY),
     "BYMONTHDAY": (Frequency.WEEKLY,),
@@ -50,32 +49,32 @@ _FORBIDDEN: Final[dict[str, tuple[Frequency, ...]]] = {
 
 
 class Moment(msgspec.Struct, frozen=True, gc=False):
-    """A date or time as written. ``local`` is in seconds on the clock of ``where``; None means the schedule's zone."""
+    """A date or time as written. ``local`` is in seconds on the clock of ``zone``, or of the schedule's zone."""
 
     local: int
     where: Zone | None
     whole_day: bool
 
-    def on(self, clock: Zone) -> int:
-        """Return its second on another clock."""
-        return self.local if self.where is None else clock.to_local(self.where.to_utc(self.local))
+    def on(self, target_zone: Zone) -> int:
+        """Return this time in seconds on the clock of another zone."""
+        return self.local if self.where is None else target_zone.to_local(self.where.to_utc(self.local))
 
 
 def is_icalendar(text: str) -> bool:
     """Return whether a schedule is written as iCalendar lines."""
-    return _LINE.match(text) is not None
+    return _LINE_PATTERN.match(text) is not None
 
 
 @functools.lru_cache(maxsize=4096)
-def parse_icalendar(text: str, where: Zone, job: str, hash: Hash) -> Rule:
-    """Parse lines, which can be folded and separated by any white space. ``where`` is for times without a time zone,
+def parse_icalendar(text: str, timezone: Zone, job: str, hash: Hash) -> Rule:
+    """Parse lines, which can be folded and separated by any white space. ``timezone`` is for times without a time zone,
     unless DTSTART has one. Raises ScheduleError."""
     starts: list[Moment] = []
     rules: list[str] = []
     added: list[Moment] = []
     removed: list[Moment] = []
     for line in re.sub(r"\r?\n[ \t]", "", text).split():
-        match = _LINE.fullmatch(line)
+        match = _LINE_PATTERN.fullmatch(line)
         if match is None:
             raise ScheduleError(f"{line[:40]!r} is not allowed: write DTSTART, RRULE, RDATE or EXDATE lines")
         name, parameters, value = match[1].upper(), match[2], match[3]
@@ -84,30 +83,30 @@ def parse_icalendar(text: str, where: Zone, job: str, hash: Hash) -> Rule:
                 raise ScheduleError(f"RRULE has no parameters: remove {parameters!r}")
             rules.append(value)
         else:
-            place = _zone(name, parameters)
-            moments = [parse_moment(name, text, place) for text in value.split(",")]
+            line_zone = _parse_zone_parameter(name, parameters)
+            moments = [parse_moment(name, text, line_zone) for text in value.split(",")]
             {"DTSTART": starts, "RDATE": added, "EXDATE": removed}[name].extend(moments)
     if len(starts) > 1:
         raise ScheduleError("DTSTART is given more than once: keep one")
     if not rules and not added:
         raise ScheduleError("RRULE is missing: write one such as RRULE:FREQ=DAILY;BYHOUR=9, or dates with RDATE")
     if starts and starts[0].where is not None:
-        where = starts[0].where
+        timezone = starts[0].where
     if not rules:
         added += starts
-    rule = combined_rule(rules, starts[0].local if starts else anchor(job, hash), where, counted=bool(starts))
+    rule = combined_rule(rules, starts[0].local if starts else anchor(job, hash), timezone, counted=bool(starts))
     rule = with_dates(rule, added, removed)
     if rule.next_local(0) >= LAST_SECOND:
         raise ScheduleError(f"the schedule never fires: nothing matches within {MAX_LEAPS:,} steps of {text[:80]!r}")
     return rule
 
 
-def combined_rule(rules: Sequence[str], start: int, where: Zone, *, counted: bool = True) -> Rule:
-    """Return the times of all RRULEs from ``start`` on, a second on the clock of ``where``. ``counted`` says whether
-    it is a DTSTART, which COUNT requires. Raises ScheduleError."""
-    read = [_recurrence(rule, start, where, counted=counted) for rule in rules]
-    real_time = bool(read) and all(recurrence.frequency >= Frequency.HOURLY for recurrence in read)
-    return Rule(real_time, where, tuple(read))
+def combined_rule(rules: Sequence[str], start: int, timezone: Zone, *, counted: bool = True) -> Rule:
+    """Return the union of the RRULEs from the local time ``start`` on. COUNT is only allowed with ``has_dtstart``.
+    Raises ScheduleError."""
+    recurrences = [_parse_rrule(rule, start, timezone, has_dtstart=counted) for rule in rules]
+    real_time = bool(recurrences) and all(recurrence.frequency >= Frequency.HOURLY for recurrence in recurrences)
+    return Rule(real_time, timezone, tuple(recurrences))
 
 
 def with_dates(rule: Rule, added: Iterable[Moment], removed: Sequence[Moment]) -> Rule:
@@ -123,31 +122,31 @@ def with_dates(rule: Rule, added: Iterable[Moment], removed: Sequence[Moment]) -
 def anchor(job: str, hash: Hash) -> int:
     """Return the start of a rule without DTSTART: a second from 1970 to 1997, derived from the job's name.
 
-    The time of day is that of ``H H H * * *``; in dsari it is the CRC of the name.
+    The time of day is that of the cron schedule ``H H H * * *``, or for jobs from dsari the name's checksum.
     """
     second, minute, hour, day, month, _ = (draw(job, f"H {field.name}", field.modulus) for field in FIELDS)
     days = date(1970 + draw(job, "H year", 28), month + 1, day + 1).toordinal() - EPOCH_ORDINAL
     return days * DAY + (crc(job) % DAY if hash is Hash.DSARI else hour * 3600 + minute * 60 + second)
 
 
-def _zone(name: str, parameters: str) -> Zone | None:
+def _parse_zone_parameter(name: str, parameters: str) -> Zone | None:
     """Return the zone that parameters such as ``;TZID=Area/City`` give to a property. Raises ScheduleError."""
-    where: Zone | None = None
+    timezone: Zone | None = None
     for parameter in filter(None, parameters.split(";")):
         key, _, value = parameter.partition("=")
         if key.upper() == "TZID":
-            where = zone(value.strip('"'))
+            timezone = zone(value.strip('"'))
         elif (key.upper(), value.upper()) not in {("VALUE", "DATE"), ("VALUE", "DATE-TIME")}:
             raise ScheduleError(f"{name}: unknown parameter {parameter[:40]!r}: use TZID or VALUE=DATE")
-    return where
+    return timezone
 
 
-def parse_moment(name: str, text: str, where: Zone | None = None, *, any_year: bool = False) -> Moment:
-    """Parse a value of the property ``name``. ``where`` is the zone of its clock, unless it is in UTC.
+def parse_moment(name: str, text: str, timezone: Zone | None = None, *, any_year: bool = False) -> Moment:
+    """Parse a value of the property ``name``. ``timezone`` is the zone of its clock, unless it is in UTC.
 
     Raises ScheduleError, also for times before 1970 or after 2262. With ``any_year`` they are allowed; late ones become
     the last second, and those before the year 400 move by 400 years, after which weekdays repeat."""
-    match = _MOMENT.fullmatch(text.upper())
+    match = _TIME_PATTERN.fullmatch(text.upper())
     if match is None:
         raise ScheduleError(
             f"{name}: {text[:40]!r} is not a time; write 20261224T180000, with Z for UTC, or a day as 20261224"
@@ -159,48 +158,47 @@ def parse_moment(name: str, text: str, where: Zone | None = None, *, any_year: b
         raise ScheduleError(f"{name}: {text} does not exist ({error})") from error
     if not any_year and not 1970 <= year <= 2262:
         raise ScheduleError(f"{name}: {text} is outside the years 1970 to 2262")
-    days = moment.toordinal() - EPOCH_ORDINAL + (_CYCLE if year < 400 else 0)
+    days = moment.toordinal() - EPOCH_ORDINAL + (_DAYS_IN_400_YEARS if year < 400 else 0)
     local = min(days * DAY + hour * 3600 + minute * 60 + second, LAST_SECOND)
-    return Moment(local, zone("UTC") if match[7] else where, match[4] is None)
+    return Moment(local, zone("UTC") if match[7] else timezone, match[4] is None)
 
 
-def _recurrence(text: str, start: int, where: Zone, *, counted: bool) -> Recurrence:
-    """Parse an RRULE. ``counted`` says whether it has a DTSTART, which COUNT requires."""
-    given = _given(text)
-    frequency = _frequency(given)
-    interval = _integer(given, "INTERVAL", MAX_INTERVAL) or 1
-    count = _integer(given, "COUNT", MAX_COUNT)
-    if count is not None and not counted:
+def _parse_rrule(text: str, start: int, timezone: Zone, *, has_dtstart: bool) -> Recurrence:
+    parts = _split_parts(text)
+    frequency = _parse_frequency(parts)
+    interval = _parse_integer(parts, "INTERVAL", MAX_INTERVAL) or 1
+    count = _parse_integer(parts, "COUNT", MAX_COUNT)
+    if count is not None and not has_dtstart:
         raise ScheduleError("COUNT needs a start: write DTSTART:20261224T180000 before the RRULE, or use UNTIL")
-    if count is not None and "UNTIL" in given:
+    if count is not None and "UNTIL" in parts:
         raise ScheduleError("RRULE: COUNT and UNTIL exclude each other: remove one")
-    week_start = _choice(given, "WKST", _WEEKDAYS, 0)
-    parts = _day_parts(given, frequency, start, week_start)
+    week_start = _parse_choice(parts, "WKST", _WEEKDAY_NAMES, 0)
+    day_parts = _parse_day_parts(parts, frequency, start, week_start)
     real_time = frequency >= Frequency.HOURLY
     hour, minute, second = start % DAY // 3600, start % 3600 // 60, start % 60
     rule = Recurrence(
         frequency=frequency,
         interval=interval,
         start=start,
-        until=_until(given["UNTIL"], where, real_time=real_time) if "UNTIL" in given else LAST_SECOND + DAY,
+        until=_parse_until(parts["UNTIL"], timezone, real_time=real_time) if "UNTIL" in parts else LAST_SECOND + DAY,
         week_start=week_start,
         days=None,
         times=Times(
-            _mask(given, "BYHOUR", hour if frequency < Frequency.HOURLY else None),
-            _mask(given, "BYMINUTE", minute if frequency < Frequency.MINUTELY else None),
-            _mask(given, "BYSECOND", second if frequency < Frequency.SECONDLY else None),
+            _parse_mask(parts, "BYHOUR", hour if frequency < Frequency.HOURLY else None),
+            _parse_mask(parts, "BYMINUTE", minute if frequency < Frequency.MINUTELY else None),
+            _parse_mask(parts, "BYSECOND", second if frequency < Frequency.SECONDLY else None),
         ),
-        positions=_numbers(given, "BYSETPOS"),
+        positions=_parse_numbers(parts, "BYSETPOS"),
     )
-    if parts is not None:
-        days = year_days(parts)
+    if day_parts is not None:
+        days = year_days(day_parts)
         if days is None:
             raise ScheduleError(f"the schedule never fires: no day matches RRULE:{text[:80]}")
         rule = msgspec.structs.replace(rule, days=days)
-    return rule if count is None else msgspec.structs.replace(rule, until=_last(rule, count))
+    return rule if count is None else msgspec.structs.replace(rule, until=_nth_match(rule, count))
 
 
-def _last(rule: Recurrence, count: int) -> int:
+def _nth_match(rule: Recurrence, count: int) -> int:
     """Return the rule's ``count``-th match, or the last if there are fewer."""
     last = time = rule.start
     if (step := rule.step) is not None:
@@ -214,41 +212,41 @@ def _last(rule: Recurrence, count: int) -> int:
     return last
 
 
-def _given(text: str) -> dict[str, str]:
+def _split_parts(text: str) -> dict[str, str]:
     """Return the parts of a rule by name."""
-    given: dict[str, str] = {}
+    parts: dict[str, str] = {}
     for part in text.upper().rstrip(";").split(";"):
         name, separator, value = part.partition("=")
         if not separator or not value:
             raise ScheduleError(f"RRULE: {part[:40]!r} is not NAME=VALUE, such as FREQ=DAILY")
-        if name not in _PARTS:
-            raise ScheduleError(f"RRULE: unknown part {name[:40]!r}. Allowed: {', '.join(_PARTS)}")
-        if name in given:
+        if name not in _PART_NAMES:
+            raise ScheduleError(f"RRULE: unknown part {name[:40]!r}. Allowed: {', '.join(_PART_NAMES)}")
+        if name in parts:
             raise ScheduleError(f"RRULE: {name} is given twice: remove one")
-        given[name] = value
-    return given
+        parts[name] = value
+    return parts
 
 
-def _frequency(given: Mapping[str, str]) -> Frequency:
-    frequency = Frequency(_choice(given, "FREQ", tuple(Frequency.__members__), None))
-    for name, frequencies in _FORBIDDEN.items():
-        if name in given and frequency in frequencies:
+def _parse_frequency(parts: Mapping[str, str]) -> Frequency:
+    frequency = Frequency(_parse_choice(parts, "FREQ", tuple(Frequency.__members__), None))
+    for name, frequencies in _FORBIDDEN_FREQUENCIES.items():
+        if name in parts and frequency in frequencies:
             raise ScheduleError(f"RRULE: {name} has no effect with FREQ={frequency.name}: remove it")
     return frequency
 
 
-def _day_parts(given: Mapping[str, str], frequency: Frequency, start: int, week_start: int) -> DayParts | None:
+def _parse_day_parts(parts: Mapping[str, str], frequency: Frequency, start: int, week_start: int) -> DayParts | None:
     """Return the parts that select days, with defaults from the start; None for every day."""
-    weekdays = _weekdays(given, frequency)
-    days_of_month, days_of_year = _numbers(given, "BYMONTHDAY"), _numbers(given, "BYYEARDAY")
-    months, weeks = _numbers(given, "BYMONTH"), _numbers(given, "BYWEEKNO")
+    weekdays = _parse_weekdays(parts, frequency)
+    days_of_month, days_of_year = _parse_numbers(parts, "BYMONTHDAY"), _parse_numbers(parts, "BYYEARDAY")
+    months, weeks = _parse_numbers(parts, "BYMONTH"), _parse_numbers(parts, "BYWEEKNO")
     if frequency <= Frequency.WEEKLY and not (weekdays or days_of_month or days_of_year or weeks):
-        began = date.fromordinal(start // DAY + EPOCH_ORDINAL)
+        start_date = date.fromordinal(start // DAY + EPOCH_ORDINAL)
         if frequency is Frequency.WEEKLY:
-            weekdays = ((began.weekday(), 0),)
+            weekdays = ((start_date.weekday(), 0),)
         else:
-            days_of_month = (began.day,)
-            months = months or ((began.month,) if frequency is Frequency.YEARLY else ())
+            days_of_month = (start_date.day,)
+            months = months or ((start_date.month,) if frequency is Frequency.YEARLY else ())
     if not (weekdays or days_of_month or days_of_year or weeks):
         if not months:
             return None
@@ -257,26 +255,26 @@ def _day_parts(given: Mapping[str, str], frequency: Frequency, start: int, week_
     return DayParts(months, weeks, days_of_year, days_of_month, weekdays, week_start if weeks else 0, by_month)
 
 
-def _weekdays(given: Mapping[str, str], frequency: Frequency) -> tuple[tuple[int, int], ...]:
+def _parse_weekdays(parts: Mapping[str, str], frequency: Frequency) -> tuple[tuple[int, int], ...]:
     days: set[tuple[int, int]] = set()
-    for text in given["BYDAY"].split(",") if "BYDAY" in given else ():
-        match = _WEEKDAY.fullmatch(text)
+    for text in parts["BYDAY"].split(",") if "BYDAY" in parts else ():
+        match = _WEEKDAY_PATTERN.fullmatch(text)
         if match is None:
             raise ScheduleError(f"RRULE: BYDAY {text[:20]!r} is not a weekday: write MO to SU, 2MO or -1FR")
         nth = int(match[1] or 0)
-        if match[1] and (frequency > Frequency.MONTHLY or "BYWEEKNO" in given):
+        if match[1] and (frequency > Frequency.MONTHLY or "BYWEEKNO" in parts):
             raise ScheduleError(f"RRULE: BYDAY {text} needs FREQ=MONTHLY or YEARLY without BYWEEKNO: write {match[2]}")
         if match[1] and not 1 <= abs(nth) <= 53:
             raise ScheduleError(f"RRULE: BYDAY {text}: the number must be from 1 to 53, or -1 to -53 from the end")
-        days.add((_WEEKDAYS.index(match[2]), nth))
+        days.add((_WEEKDAY_NAMES.index(match[2]), nth))
     return tuple(sorted(days))
 
 
-def _numbers(given: Mapping[str, str], name: str) -> tuple[int, ...]:
+def _parse_numbers(parts: Mapping[str, str], name: str) -> tuple[int, ...]:
     """Return the values of a part, distinct and ascending; empty if it is missing."""
-    low, high = _RANGES[name]
+    low, high = _PART_RANGES[name]
     numbers: set[int] = set()
-    for text in given[name].split(",") if name in given else ():
+    for text in parts[name].split(",") if name in parts else ():
         number = int(text) if re.fullmatch(r"[+-]?\d{1,3}", text, re.ASCII) else None
         if number is None or not low <= number <= high or (low < 0 and number == 0):
             allowed = f"1 to {high}, or -1 to {low} from the end" if low < 0 else f"{low} to {high}"
@@ -285,24 +283,24 @@ def _numbers(given: Mapping[str, str], name: str) -> tuple[int, ...]:
     return tuple(sorted(numbers))
 
 
-def _mask(given: Mapping[str, str], name: str, default: int | None) -> int:
+def _parse_mask(parts: Mapping[str, str], name: str, default: int | None) -> int:
     """Return the values of a part as a mask. If it is missing, use the default; None means all values."""
-    if name not in given:
-        return (2 << _RANGES[name][1]) - 1 if default is None else 1 << default
-    return sum(1 << number for number in _numbers(given, name))
+    if name not in parts:
+        return (2 << _PART_RANGES[name][1]) - 1 if default is None else 1 << default
+    return sum(1 << number for number in _parse_numbers(parts, name))
 
 
-def _integer(given: Mapping[str, str], name: str, most: int) -> int | None:
-    text = given.get(name)
+def _parse_integer(parts: Mapping[str, str], name: str, maximum: int) -> int | None:
+    text = parts.get(name)
     if text is None:
         return None
-    if not re.fullmatch(r"\d{1,10}", text, re.ASCII) or not 1 <= int(text) <= most:
-        raise ScheduleError(f"RRULE: {name} {text[:20]!r} is not a number from 1 to {most:,}")
+    if not re.fullmatch(r"\d{1,10}", text, re.ASCII) or not 1 <= int(text) <= maximum:
+        raise ScheduleError(f"RRULE: {name} {text[:20]!r} is not a number from 1 to {maximum:,}")
     return int(text)
 
 
-def _choice(given: Mapping[str, str], name: str, allowed: tuple[str, ...], default: int | None) -> int:
-    text = given.get(name)
+def _parse_choice(parts: Mapping[str, str], name: str, allowed: tuple[str, ...], default: int | None) -> int:
+    text = parts.get(name)
     if text is None and default is not None:
         return default
     if text is None or text not in allowed:
@@ -310,13 +308,13 @@ def _choice(given: Mapping[str, str], name: str, allowed: tuple[str, ...], defau
     return allowed.index(text)
 
 
-def _until(text: str, where: Zone, *, real_time: bool) -> int:
-    """Return the last second on the clock of ``where`` that a rule can match."""
+def _parse_until(text: str, timezone: Zone, *, real_time: bool) -> int:
+    """Return the last second on the clock of ``timezone`` that a rule can match."""
     last = parse_moment("UNTIL", text, any_year=True)
     if last.whole_day:
         return last.local + DAY - 1
     if last.where is None:
         return last.local
-    span = where.span(max(last.local, 0))
-    # A repeated local time means its first occurrence, which was before.
+    span = timezone.span(max(last.local, 0))
+    # If UNTIL is in the second pass of a repeated hour, all fixed times of that hour came before it, in the first pass.
     return max(last.local + span.offset, span.resume - 1) if not real_time else last.local + span.offset

@@ -1,4 +1,6 @@
-"""Schedules that follow a local clock."""
+"""The base of schedules that match wall-clock times, such as cron's, including their rules for daylight saving time.
+
+A fire is a time at which the schedule is due. ``second`` is a Unix time, and ``local`` a wall-clock time in seconds."""
 
 from __future__ import annotations
 
@@ -8,7 +10,7 @@ import msgspec
 
 from dkronpy.core.schedule.base import Atom
 from dkronpy.core.schedule.zones import DAY, FIRST_SECOND, LAST_SECOND, Span, Zone
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Sets of times of day, as bit masks of hours, minutes and seconds.
 
@@ -43,11 +45,11 @@ class Times(msgspec.Struct, frozen=True, gc=False):
         hour, rest = divmod(end, 3600)
         minute, second = divmod(rest, 60)
         seconds = self.seconds.bit_count()
-        total = _below(self.hours, hour) * self.minutes.bit_count() * seconds
+        total = _count_bits_below(self.hours, hour) * self.minutes.bit_count() * seconds
         if self.hours >> hour & 1:
-            total += _below(self.minutes, minute) * seconds
+            total += _count_bits_below(self.minutes, minute) * seconds
             if self.minutes >> minute & 1:
-                total += _below(self.seconds, second)
+                total += _count_bits_below(self.seconds, second)
         return total
 
     def nth(self, index: int) -> int:
@@ -67,7 +69,7 @@ def bits(mask: int) -> list[int]:
     return [bit for bit in range(mask.bit_length()) if mask >> bit & 1]
 
 
-def _below(mask: int, limit: int) -> int:
+def _count_bits_below(mask: int, limit: int) -> int:
     return (mask & ((1 << limit) - 1)).bit_count()
 
 
@@ -77,30 +79,29 @@ def _below(mask: int, limit: int) -> int:
 # never in a skipped hour, and twice in a repeated one. Those with fixed times fire once for each: right after the gap
 # if the time is skipped, and the first time only if it is repeated. Several times in one gap give one fire.
 
-_MARGIN: Final = 2 * DAY
-"""More than any change of offset."""
-_HORIZON: Final = 50 * 366 * DAY
-"""29 February falls on each weekday at least every 40 years. A time that takes longer is skipped by the clock each
-time."""
+_MAX_OFFSET_CHANGE_SECONDS: Final = 2 * DAY
+_SEARCH_HORIZON_SECONDS: Final = 50 * 366 * DAY
+"""The rarest date, 29 February on a given weekday, recurs within 40 years. If a search takes longer, the schedule only
+matches times that the clock always skips."""
 
 
 class ClockSchedule(Atom, frozen=True, gc=False):
     """A schedule on the clock of a time zone. Subclasses define the local times."""
 
     real_time: bool
-    """Whether it follows elapsed time rather than fixed local times."""
     zone: Zone
 
-    def next(self, after: int) -> int | None:
+    def next(self, after: TimeNs) -> TimeNs | None:
         second = max(after // SECOND + 1, FIRST_SECOND)
         if second >= LAST_SECOND:
             return None
-        fire = self._next_real(second) if self.real_time else self._next_fixed(second)
-        if (replaced := self.zone.replaced(second)) is not None and fire >= replaced:
-            return self.next(replaced * SECOND - 1)
+        fire = self._next_by_elapsed_time(second) if self.real_time else self._next_by_fixed_time(second)
+        # If the cluster changes its time zone before that fire, search again from the change.
+        if (zone_switch := self.zone.replaced(second)) is not None and fire >= zone_switch:
+            return self.next(zone_switch * SECOND - 1)
         return fire * SECOND if fire < LAST_SECOND else None
 
-    def count(self, after: int, until: int) -> int:
+    def count(self, after: TimeNs, until: TimeNs) -> int:
         second = max(after // SECOND + 1, FIRST_SECOND)
         end = min(until // SECOND + 1, LAST_SECOND)
         total = 0
@@ -111,22 +112,24 @@ class ClockSchedule(Atom, frozen=True, gc=False):
                 total += self.count_local(second + span.offset, stop + span.offset)
             else:
                 fixed = max(second + span.offset, span.resume)
-                total += self.count_local(fixed, stop + span.offset) + (second == span.start and self._lands(span))
+                total += self.count_local(fixed, stop + span.offset)
+                if second == span.start and self._fires_after_gap(span):
+                    total += 1
             second = stop
         return total
 
     def moved(self, second: int) -> bool:
         """Return whether the fire at ``second`` (since the epoch) was moved there from the gap that ends then."""
         span = self.zone.span(second)
-        return not self.real_time and second == span.start and self._lands(span)
+        return not self.real_time and second == span.start and self._fires_after_gap(span)
 
-    def _lands(self, span: Span) -> bool:
+    def _fires_after_gap(self, span: Span) -> bool:
         """Return whether the start of the span is a fire only because of a time in the gap before it."""
         start = span.start + span.offset
         return span.resume < start and self.next_local(span.resume) < start and self.next_local(start) > start
 
-    def _next_real(self, second: int) -> int:
-        limit = min(second + _HORIZON, LAST_SECOND)
+    def _next_by_elapsed_time(self, second: int) -> int:
+        limit = min(second + _SEARCH_HORIZON_SECONDS, LAST_SECOND)
         while True:
             span = self.zone.span(second)
             local = self.next_local(second + span.offset)
@@ -136,16 +139,18 @@ class ClockSchedule(Atom, frozen=True, gc=False):
             if fire >= limit:
                 return LAST_SECOND
             # Skipping ahead is safe if no repeated hour can show these local times again.
-            second = max(span.end, fire - _MARGIN) if span.end - second > _MARGIN else span.end
+            can_skip = span.end - second > _MAX_OFFSET_CHANGE_SECONDS
+            second = max(span.end, fire - _MAX_OFFSET_CHANGE_SECONDS) if can_skip else span.end
 
-    def _next_fixed(self, second: int) -> int:
+    def _next_by_fixed_time(self, second: int) -> int:
         span = self.zone.span(second)
+        # Don't match a repeated hour again, but at the start of a span include the gap before it.
         earliest = max(second + span.offset, span.resume) if second > span.start else span.resume
         local = self.next_local(earliest)
         if local >= span.end + span.offset:
             if local - span.offset >= LAST_SECOND:
                 return LAST_SECOND
-            span = self.zone.span(max(span.end, local - span.offset - _MARGIN))
+            span = self.zone.span(max(span.end, local - span.offset - _MAX_OFFSET_CHANGE_SECONDS))
             while local >= span.end + span.offset:
                 span = self.zone.span(span.end)
         return max(local - span.offset, span.start)

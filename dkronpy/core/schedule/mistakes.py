@@ -1,4 +1,4 @@
-"""Hints for schedules that are wrong, or in another format."""
+"""Produces hints for users whose schedule is probably not what they meant, or is in another scheduler's format."""
 
 from __future__ import annotations
 
@@ -16,17 +16,16 @@ from dkronpy.core.values.units import format_duration, parse_with_unit
 
 # ---- Finds likely mistakes in valid schedules.
 
-_WEEKS: Final = {"1-7": 1, "8-14": 2, "15-21": 3, "22-28": 4}
-"""The days that contain the first of each weekday in a month, the second …"""
-_UNITS: Final = {5: ("s", 60), 4: ("m", 60), 3: ("h", 24)}
-"""The unit of a field and its size, by the number of fields behind it."""
-_ZONES: Final = {
+_WEEK_BY_DAY_RANGE: Final = {"1-7": 1, "8-14": 2, "15-21": 3, "22-28": 4}
+"""The ranges of days with which users try to express the first, second, third or fourth weekday of a month."""
+_FIELD_UNITS: Final = {5: ("s", 60), 4: ("m", 60), 3: ("h", 24)}
+"""The unit of a field and its size, by the number of fields after it."""
+_MISLEADING_ZONES: Final = {
     "EST": "EST has no summer time. For the clock of New York, write America/New_York",
     "MST": "MST has no summer time. For the clock of Denver, write America/Denver",
     "Etc/GMT+1": "Etc/GMT+1 is UTC-1. For UTC+1, write Etc/GMT-1",
     "Etc/GMT+2": "Etc/GMT+2 is UTC-2. For UTC+2, write Etc/GMT-2",
 }
-"""Time zones that are often confused with others."""
 
 
 def schedule_mistakes(job: Job) -> list[tuple[str, str]]:
@@ -35,49 +34,51 @@ def schedule_mistakes(job: Job) -> list[tuple[str, str]]:
     entries = [("", job.schedule, job.timezone)]
     entries += [(f"schedules.{index}.", entry.schedule, entry.timezone) for index, entry in enumerate(job.schedules)]
     for path, text, timezone in entries:
-        if timezone in _ZONES:
-            mistakes.append((f"{path}timezone", _ZONES[timezone]))
+        if timezone in _MISLEADING_ZONES:
+            mistakes.append((f"{path}timezone", _MISLEADING_ZONES[timezone]))
         if job.hash is not Hash.DSARI:
-            mistakes += [(f"{path}schedule", message) for message in _messages(text)]
+            mistakes += [(f"{path}schedule", message) for message in _warnings_for(text)]
     return mistakes
 
 
 @functools.lru_cache(4096)
-def _messages(text: str) -> tuple[str, ...]:
+def _warnings_for(text: str) -> tuple[str, ...]:
     """Return the likely mistakes in a schedule, each with what to write instead. Many jobs have the same schedule."""
     fields = re.sub(r"^\s*(?:CRON_)?TZ=\S*", "", text)
     prefix = text.removesuffix(fields).lstrip()
     words = fields.upper().split()
     if len(words) not in (5, 6) or not re.match(r"[\d*?]", words[0]):
         return ()
-    return tuple(f"{why}, write {f'{prefix} {instead}'.lstrip()}" for why, instead in _mistakes(words))
+    return tuple(f"{problem}, write {f'{prefix} {fix}'.lstrip()}" for problem, fix in _find_cron_mistakes(words))
 
 
-def _mistakes(words: list[str]) -> Iterator[tuple[str, str]]:
+def _find_cron_mistakes(words: list[str]) -> Iterator[tuple[str, str]]:
     """Yield likely mistakes in cron fields, as (message, schedule to write instead)."""
     *times, day, month, weekday = words
     if len(words) == 6 and month == "?":
         yield "the first of six fields is the second here, but the minute in AWS. For AWS's times", " ".join(words[:5])
     elif len(words) == 6 and day == "?" and re.search(r"(?<![#/\d])[1-7]", weekday):
-        here, quartz = (" ".join([*times, day, month, _named(weekday, sunday)]) for sunday in (0, 1))
-        yield "Sunday is 0 here, but 1 in Quartz. To be clear", f"{here}, or for Quartz's days {quartz}"
-    elif day in _WEEKS and re.fullmatch(r"\d|[A-Z]{3}", weekday):
-        once = " ".join([*times, "*", month, f"{weekday}#{_WEEKS[day]}"])
-        yield f"it fires on the days {day} and also on every {_named(weekday, 0)}. For the days that are both", once
-    single = [*times]
+        ours, quartz = (" ".join([*times, day, month, _name_weekdays(weekday, sunday)]) for sunday in (0, 1))
+        yield "Sunday is 0 here, but 1 in Quartz. To be clear", f"{ours}, or for Quartz's days {quartz}"
+    elif day in _WEEK_BY_DAY_RANGE and re.fullmatch(r"\d|[A-Z]{3}", weekday):
+        once = " ".join([*times, "*", month, f"{weekday}#{_WEEK_BY_DAY_RANGE[day]}"])
+        name = _name_weekdays(weekday, 0)
+        yield f"it fires on the days {day} and also on every {name}. For the days that are both", once
+    # A star before a fixed field, as in `* 2 * * *`, usually should have been 0.
+    corrected = [*times]
     for index in reversed(range(len(times) - 1)):
-        if times[index] == "*" and single[index + 1].isdecimal():
-            single[index] = "0"
-    if single != times:
-        count = 60 ** sum(old != new for old, new in zip(times, single, strict=True))
-        yield f"it fires {count:,} times in a row. To fire once", " ".join([*single, day, month, weekday])
+        if times[index] == "*" and corrected[index + 1].isdecimal():
+            corrected[index] = "0"
+    if corrected != times:
+        count = 60 ** sum(old != new for old, new in zip(times, corrected, strict=True))
+        yield f"it fires {count:,} times in a row. To fire once", " ".join([*corrected, day, month, weekday])
     if step := re.fullmatch(r"(?:0 )*\*/(\d+)((?: \*){3,})", " ".join(words)):
-        unit, size = _UNITS[len(step[2]) // 2]
+        unit, size = _FIELD_UNITS[len(step[2]) // 2]
         if size < 2 * int(step[1]) < 2 * size:
             yield f"it fires at 0 and {step[1]}, then at 0 again. For an even interval", f"@every {step[1]}{unit}"
 
 
-def _named(weekdays: str, sunday: int) -> str:
+def _name_weekdays(weekdays: str, sunday: int) -> str:
     """Write weekdays by name, where ``sunday`` is the number of Sunday. ``5L`` can only have a number."""
     names = WEEKDAY.names.split()
 
@@ -90,13 +91,13 @@ def _named(weekdays: str, sunday: int) -> str:
 
 # ---- Translates schedules in other formats: words, systemd's, Quartz's and AWS's formats, or a whole crontab line.
 
-_NUMBERS: Final = r"([\d*,./]+)"
-_CALENDAR: Final = re.compile(
-    rf"(?:([a-z]{{3,}}(?:(?:,|-|\.\.)[a-z]{{3,}})*) )?(?:(?:\*-)?{_NUMBERS}-{_NUMBERS} )?"
-    rf"{_NUMBERS}:{_NUMBERS}(?::{_NUMBERS})?"
+_NUMBERS_PATTERN: Final = r"([\d*,./]+)"
+_SYSTEMD_PATTERN: Final = re.compile(
+    rf"(?:([a-z]{{3,}}(?:(?:,|-|\.\.)[a-z]{{3,}})*) )?(?:(?:\*-)?{_NUMBERS_PATTERN}-{_NUMBERS_PATTERN} )?"
+    rf"{_NUMBERS_PATTERN}:{_NUMBERS_PATTERN}(?::{_NUMBERS_PATTERN})?"
 )
 """systemd's format: weekdays, date and time, as in ``mon..fri *-*-* 02:00:00``."""
-_LOOKALIKES: Final = str.maketrans(
+_ASCII_REPLACEMENTS: Final = str.maketrans(
     "\N{EN DASH}\N{EM DASH}\N{MINUS SIGN}\N{ASTERISK OPERATOR}“”„‘’‚",
     "---*" + 6 * '"',
     "\N{ZERO WIDTH SPACE}\N{BYTE ORDER MARK}",
@@ -107,7 +108,7 @@ def translations(text: str) -> Iterator[tuple[str, str]]:
     """Yield the schedules that an invalid one may stand for, likely ones first, as (schedule, what else to do or "").
     They can be invalid, too."""
     if not text.isascii():
-        text = unicodedata.normalize("NFKC", text).translate(_LOOKALIKES)
+        text = unicodedata.normalize("NFKC", text).translate(_ASCII_REPLACEMENTS)
         yield text, ""
     text = " ".join(text.split())
     if quoted := re.fullmatch(r"([\"'`])(.*)\1", text):
@@ -118,20 +119,21 @@ def translations(text: str) -> Iterator[tuple[str, str]]:
         yield text, ""
     if rate := re.fullmatch(r"rate\((.*)\)", text):
         text = rate[1]
-    yield from _fields(text)
+    yield from _from_extra_fields(text)
     text = re.sub(r"\bweekdays?\b", "mon-fri", text.lower())
-    yield from _calendar(text)
+    yield from _from_systemd(text)
     if text.removeprefix("@").removeprefix("every ") == "mon-fri":
         yield "0 0 * * MON-FRI", ""
     period = text.removeprefix("@").removeprefix("every ")
     with contextlib.suppress(ValueError):
         yield f"@every {format_duration(parse_with_unit(period))}", ""
     yield f"@{text}", ""
+    # This turns `every hour` into `@hourly`, and `every day` into `@daily`.
     yield f"@{'dai' if period == 'day' else period}ly", ""
 
 
-def _fields(text: str) -> Iterator[tuple[str, str]]:
-    """Read cron fields with a year, a command or a comment behind them."""
+def _from_extra_fields(text: str) -> Iterator[tuple[str, str]]:
+    """Yield a schedule for cron fields that are followed by a year, a time zone, a command or a comment."""
     aws = re.fullmatch(r"cron\((.*)\)", text)
     words = ["0", *aws[1].split()] if aws else text.split()
     if len(words) == 7 and re.fullmatch(r"\*|\d{4}([-,/]\d+)*", words[6]):
@@ -149,11 +151,11 @@ def _fields(text: str) -> Iterator[tuple[str, str]]:
             yield " ".join(words[:5]), f"move {rest[:40]!r} to the job's command"
 
 
-def _calendar(text: str) -> Iterator[tuple[str, str]]:
+def _from_systemd(text: str) -> Iterator[tuple[str, str]]:
     """Read a time in systemd's format, or one such as ``every day at 2:00``."""
-    match = _CALENDAR.fullmatch(re.sub(r"\b(?:every|day|daily|at) ", "", text))
+    match = _SYSTEMD_PATTERN.fullmatch(re.sub(r"\b(?:every|day|daily|at) ", "", text))
     if match is None or (match[1] and (match[3] or "*") != "*"):
-        return  # if both weekday and day are given, systemd wants both to match, and cron one of them
+        return  # With both a weekday and a day, systemd requires both to match, but cron only one.
     days, month, day, hour, minute, second = match.groups()
     numbers = [second or "0", minute, hour, day or "*", month or "*"]
     fields = [re.sub(r"\b0(?=\d)", "", part.replace("..", "-")) for part in numbers]

@@ -1,4 +1,4 @@
-"""Parse the text of a schedule."""
+"""Parses the text of a schedule, in the formats of cron, iCalendar and the schedulers Dkron and dsari."""
 
 from __future__ import annotations
 
@@ -19,12 +19,10 @@ from dkronpy.core.schedule.local_clock import Times
 from dkronpy.core.schedule.mistakes import translations
 from dkronpy.core.schedule.zones import Zone, zone, zone_or_default
 from dkronpy.core.values.times import has_offset, parse_rfc3339, parse_time
-from dkronpy.core.values.units import SECOND, parse_with_unit
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, parse_with_unit
 
 MAX_LENGTH: Final = 1000
-"""The longest schedule, in characters …"""
 MAX_RULE_LENGTH: Final = 10_000
-"""… and the longest iCalendar rule."""
 _CRON_NAMES: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -44,11 +42,11 @@ _HASHED_NAMES: Final = {
     "@h-midnight": "H H(0-2) * * *",
     "@h-hourly": "H * * * *",
 }
-"""dsari has these names without ``h-``."""
-_NAMES: Final = (*_CRON_NAMES, *_HASHED_NAMES, "@every", "@at", "@after", "@manually")
-_EXAMPLE: Final = "2050-01-01T00:00:00Z"
-_DRAWN: Final = re.compile(r"~|(?<![A-Za-z])[HhRr](?![A-Za-z])")
-"""Parts that are derived from the job's name."""
+"""In dsari's format, the names without ``h-`` have these meanings."""
+_ALL_NAMES: Final = (*_CRON_NAMES, *_HASHED_NAMES, "@every", "@at", "@after", "@manually")
+_EXAMPLE_TIME: Final = "2050-01-01T00:00:00Z"
+_HASHED_ITEM_PATTERN: Final = re.compile(r"~|(?<![A-Za-z])[HhRr](?![A-Za-z])")
+"""Matches the items whose values are derived from the job's name."""
 
 
 def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.INDEPENDENT) -> Schedule:
@@ -67,71 +65,74 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.IND
 
     Raises ScheduleError for any invalid text, and nothing else.
     """
-    return _read(text, zone_or_default(timezone), job if _is_drawn(text, hash) else "", hash)
+    # Without the job's name in the cache key, jobs with the same schedule share one object.
+    return _parse_cached(text, zone_or_default(timezone), job if _depends_on_job(text, hash) else "", hash)
 
 
 @functools.lru_cache(4096)
-def _is_drawn(text: str, hash: Hash) -> bool:
-    """Whether a schedule depends on its job: those with H, R, ~ or a colon (iCalendar). All others are shared."""
-    return hash is Hash.DSARI or ":" in text or _DRAWN.search(text) is not None
+def _depends_on_job(text: str, hash: Hash) -> bool:
+    """Return whether a schedule may depend on the job's name: it has H, R, ~ or a colon (iCalendar)."""
+    return hash is Hash.DSARI or ":" in text or _HASHED_ITEM_PATTERN.search(text) is not None
 
 
 @functools.lru_cache(maxsize=16384)
-def _read(text: str, where: Zone, job: str, hash: Hash) -> Schedule:
+def _parse_cached(text: str, timezone: Zone, job: str, hash: Hash) -> Schedule:
     """Parse a schedule, with the default time zone resolved. Returns the same object for the same arguments."""
     text = text.strip()
     prefix = re.match(r"(?:CRON_)?TZ=(\S*)\s*", text[:MAX_LENGTH])
     if prefix is not None:
         try:
-            where, text = zone(prefix[1]), text[prefix.end() :]
+            timezone, text = zone(prefix[1]), text[prefix.end() :]
         except ScheduleError as error:
-            raise ScheduleError(str(error)) from error  # the field is `schedule`
+            raise ScheduleError(str(error)) from error  # Blame the field `schedule`, not `timezone`.
     try:
-        return _schedule(text, where, job, hash)
+        return _parse_without_prefix(text, timezone, job, hash)
     except ScheduleError as error:
         if len(text) > MAX_LENGTH:
             raise
-        instead = _instead(text, where, job, hash, prefix[0] if prefix else "")
-        raise (ScheduleError(f"{text[:64]!r} is not a schedule: {instead}") if instead else error) from None
+        suggestion = _suggest_fix(text, timezone, job, hash, prefix[0] if prefix else "")
+        raise (ScheduleError(f"{text[:64]!r} is not a schedule: {suggestion}") if suggestion else error) from None
 
 
-def _instead(text: str, where: Zone, job: str, hash: Hash, prefix: str) -> str | None:
+def _suggest_fix(text: str, timezone: Zone, job: str, hash: Hash, prefix: str) -> str | None:
     """Say what to write instead of an invalid schedule; None if its meaning is unclear."""
-    if (time := _in_zone(text, where)) is not None:
+    if (time := _to_rfc3339(text, timezone)) is not None:
         return f"write {prefix}@at {time}"
-    if len(several := [part.strip() for part in re.split(r"[\n;]", text) if part.strip()]) > 1:
+    if len(parts := [part.strip() for part in re.split(r"[\n;]", text) if part.strip()]) > 1:
         with contextlib.suppress(ScheduleError):
-            for part in several:
-                _schedule(part, where, job, hash)
-            return f"write schedules: {[prefix + part for part in several]}"
-    for schedule, first in translations(text):
+            for part in parts:
+                _parse_without_prefix(part, timezone, job, hash)
+            return f"write schedules: {[prefix + part for part in parts]}"
+    for schedule, extra_step in translations(text):
         if hash is Hash.DSARI and len(schedule.split()) == 6:
-            continue  # it has the seconds first
+            continue  # The suggestion has the seconds first, but dsari's format has them last.
         with contextlib.suppress(ScheduleError):
-            _schedule(schedule, where, job, hash)
-            return f"{first}, and write {prefix}{schedule}" if first else f"write {prefix}{schedule}"
+            _parse_without_prefix(schedule, timezone, job, hash)
+            return f"{extra_step}, and write {prefix}{schedule}" if extra_step else f"write {prefix}{schedule}"
     return None
 
 
-def _schedule(text: str, where: Zone, job: str, hash: Hash) -> Schedule:
+def _parse_without_prefix(text: str, timezone: Zone, job: str, hash: Hash) -> Schedule:
     """Parse a schedule without ``TZ=``."""
-    rule = is_icalendar(text)
-    longest = MAX_RULE_LENGTH if rule else MAX_LENGTH
-    if len(text) > longest:
-        raise ScheduleError(f"the schedule has {len(text)} characters: at most {longest} are allowed")
-    if strange := re.search(r"[^\t\r\n -~]" if rule else r"[^\t -~]", text):
-        raise ScheduleError(f"the schedule contains the character {strange[0]!r}: use only printable ASCII on one line")
-    if rule:
-        schedule = parse_icalendar(text, where, job, hash)
-        return _later(schedule, job) if hash is Hash.DSARI else schedule
+    is_rule = is_icalendar(text)
+    max_chars = MAX_RULE_LENGTH if is_rule else MAX_LENGTH
+    if len(text) > max_chars:
+        raise ScheduleError(f"the schedule has {len(text)} characters: at most {max_chars} are allowed")
+    if invalid := re.search(r"[^\t\r\n -~]" if is_rule else r"[^\t -~]", text):
+        raise ScheduleError(f"the schedule contains the character {invalid[0]!r}: use only printable ASCII on one line")
+    if is_rule:
+        schedule = parse_icalendar(text, timezone, job, hash)
+        return _add_dsari_delay(schedule, job) if hash is Hash.DSARI else schedule
     words = text.split()
     if not words:
-        raise ScheduleError(f"the schedule is empty: write cron fields such as '*/5 * * * *', or {', '.join(_NAMES)}")
+        raise ScheduleError(
+            f"the schedule is empty: write cron fields such as '*/5 * * * *', or {', '.join(_ALL_NAMES)}"
+        )
     if hash is Hash.DSARI:
-        return _dsari(words, where, job)
+        return _parse_dsari(words, timezone, job)
     if words[0].startswith("@"):
-        return _named(words[0].lower(), " ".join(words[1:]), where, job)
-    return _fields(["0", *words] if len(words) == 5 else words, where, job, hash, "first")
+        return _parse_named(words[0].lower(), " ".join(words[1:]), timezone, job)
+    return _parse_fields(["0", *words] if len(words) == 5 else words, timezone, job, hash, "first")
 
 
 def fields_of(text: str, job: str, hash: Hash) -> tuple[str, ...] | None:
@@ -152,12 +153,12 @@ def fields_of(text: str, job: str, hash: Hash) -> tuple[str, ...] | None:
     return resolve(words, job, hash)
 
 
-def _dsari(words: list[str], where: Zone, job: str) -> Schedule:
+def _parse_dsari(words: list[str], timezone: Zone, job: str) -> Schedule:
     """Parse a schedule as dsari does."""
     name = words[0].lower()
     if name.startswith("@") and (len(words) > 1 or name.replace("@", "@h-") not in _HASHED_NAMES):
-        return _named(name, " ".join(words[1:]), where, job)
-    return _later(_fields(_dsari_fields(words), where, job, Hash.DSARI, "last"), job)
+        return _parse_named(name, " ".join(words[1:]), timezone, job)
+    return _add_dsari_delay(_parse_fields(_dsari_fields(words), timezone, job, Hash.DSARI, "last"), job)
 
 
 def _dsari_fields(words: list[str]) -> list[str]:
@@ -166,12 +167,12 @@ def _dsari_fields(words: list[str]) -> list[str]:
     return ["H", *words] if len(words) == 5 else [*words[5:6], *words[:5], *words[6:]]
 
 
-def _later(schedule: Schedule, job: str) -> Shifted:
+def _add_dsari_delay(schedule: Schedule, job: str) -> Shifted:
     """Delay a schedule by part of a second, derived from the job's name, as dsari does."""
     return Shifted(schedule, crc(job) * SECOND // 0xFFFF_FFFF)
 
 
-def _fields(texts: list[str], where: Zone, job: str, hash: Hash, seconds: str) -> Cron:
+def _parse_fields(texts: list[str], timezone: Zone, job: str, hash: Hash, seconds: str) -> Cron:
     """Parse six fields, seconds first. ``seconds`` says where users write the seconds, for the error message."""
     if len(texts) != 6:
         number = f"{len(texts)} field{'s' if len(texts) != 1 else ''}"
@@ -179,59 +180,61 @@ def _fields(texts: list[str], where: Zone, job: str, hash: Hash, seconds: str) -
             f"the schedule has {number}: write 5 (minute, hour, day of month, month, day of week),"
             f" or 6 with seconds {seconds}"
         )
-    return _cron(resolve(texts, job, hash) if _DRAWN.search(" ".join(texts)) else tuple(texts), where)
+    is_hashed = _HASHED_ITEM_PATTERN.search(" ".join(texts))
+    return _build_cron(resolve(texts, job, hash) if is_hashed else tuple(texts), timezone)
 
 
-def _named(name: str, rest: str, where: Zone, job: str) -> Schedule:
+def _parse_named(name: str, rest: str, timezone: Zone, job: str) -> Schedule:
     """Parse a schedule that starts with ``@``."""
     match name:
         case "@every":
-            return Every(interval_of(rest), where)
+            return Every(interval_of(rest), timezone)
         case "@at":
-            return Once(_time(name, rest, where), None, where)
+            return Once(_parse_at_time(name, rest, timezone), None, timezone)
         case "@after":
             time, separator, grace = rest.partition("<")
             if not separator:
-                raise ScheduleError(f"@after needs a limit for late starts: write @after {rest or _EXAMPLE} <PT2H")
-            return Once(_time(name, time.strip(), where, f" <{grace.strip()}"), _grace(grace.strip()), where)
-        case _ if rest:
-            raise ScheduleError(f"{name} has no arguments: remove {rest!r}" if name in _NAMES else _unknown(name))
+                raise ScheduleError(f"@after needs a limit for late starts: write @after {rest or _EXAMPLE_TIME} <PT2H")
+            at = _parse_at_time(name, time.strip(), timezone, f" <{grace.strip()}")
+            return Once(at, _parse_grace(grace.strip()), timezone)
+        case _ if rest and name in _ALL_NAMES:
+            raise ScheduleError(f"{name} has no arguments: remove {rest!r}")
         case "@manually":
-            return Never(where)
+            return Never(timezone)
         case _ if name in _CRON_NAMES:
-            return _cron(("0", *_CRON_NAMES[name].split()), where)
+            return _build_cron(("0", *_CRON_NAMES[name].split()), timezone)
         case _ if name in _HASHED_NAMES:
-            return _fields(["H", *_HASHED_NAMES[name].split()], where, job, Hash.INDEPENDENT, "first")
+            return _parse_fields(["H", *_HASHED_NAMES[name].split()], timezone, job, Hash.INDEPENDENT, "first")
         case _:
-            raise ScheduleError(_unknown(name))
+            raise ScheduleError(_unknown_name_message(name))
 
 
-def _unknown(name: str) -> str:
+def _unknown_name_message(name: str) -> str:
     if name == "@reboot":
         return (
             "@reboot is not supported, as a job is not bound to one machine: use @manually, and trigger it from there"
         )
-    close = difflib.get_close_matches(name, _NAMES, n=1, cutoff=0.75)
+    close = difflib.get_close_matches(name, _ALL_NAMES, n=1, cutoff=0.75)
     hint = f"did you mean {close[0]}? " if close else ""
-    return f"unknown schedule {name[:64]!r}: {hint}Allowed: {', '.join(_NAMES)}"
+    return f"unknown schedule {name[:64]!r}: {hint}Allowed: {', '.join(_ALL_NAMES)}"
 
 
 @functools.lru_cache(maxsize=16384)
-def _cron(texts: tuple[str, ...], where: Zone) -> Cron:
+def _build_cron(texts: tuple[str, ...], timezone: Zone) -> Cron:
     """Return the schedule of six fields, seconds first. Returns the same object for the same fields."""
     second, minute, hour, day, month, weekday = map(expand, texts, FIELDS)
-    on = matching_days(day, month, weekday)
-    if on is None:
-        _, _, _, *named = texts
+    days = matching_days(day, month, weekday)
+    if days is None:
+        _, _, _, *day_texts = texts
         shown = ", ".join(
-            f"{field.name} {text!r}" for field, text in zip((DAY_OF_MONTH, MONTH, WEEKDAY), named, strict=True)
+            f"{field.name} {text!r}" for field, text in zip((DAY_OF_MONTH, MONTH, WEEKDAY), day_texts, strict=True)
         )
         raise ScheduleError(f"the schedule never fires: no day matches {shown}")
-    return Cron(minute.star or hour.star, where, on, Times(hour.mask, minute.mask, second.mask))
+    return Cron(minute.star or hour.star, timezone, days, Times(hour.mask, minute.mask, second.mask))
 
 
-def interval_of(text: str) -> int:
-    """Return the interval of ``@every`` (ns). As in Dkron it is cut to whole seconds, and at least one."""
+def interval_of(text: str) -> DurationNs:
+    """Return the interval of ``@every``. As in Dkron, it is cut to whole seconds, but is at least one second."""
     try:
         interval = parse_with_unit(text)
     except ValueError as error:
@@ -241,33 +244,33 @@ def interval_of(text: str) -> int:
     return max(interval // SECOND, 1) * SECOND
 
 
-def _time(name: str, text: str, where: Zone, rest: str = "") -> int:
-    """Parse the time of ``@at`` or ``@after``. ``rest`` follows it."""
-    if not has_offset(text) and (exact := _in_zone(text, where)):
-        raise ScheduleError(f"{name} {text} lacks the offset of {where.name}: write {name} {exact}{rest}")
+def _parse_at_time(name: str, text: str, timezone: Zone, rest: str = "") -> TimeNs:
+    """Parse the time of ``@at`` or ``@after``. ``rest`` is the text after the time, for error messages."""
+    if not has_offset(text) and (exact := _to_rfc3339(text, timezone)):
+        raise ScheduleError(f"{name} {text} lacks the offset of {timezone.name}: write {name} {exact}{rest}")
     try:
         return parse_rfc3339(text)
     except ValueError as error:
         raise ScheduleError(f"{name}: {error}") from error
 
 
-def _in_zone(text: str, where: Zone) -> str | None:
+def _to_rfc3339(text: str, timezone: Zone) -> str | None:
     """Return a time in any format as RFC 3339, with the offset of its zone; None if it is no time."""
     try:
-        ns = parse_time(text, where.to_utc)
+        ns = parse_time(text, timezone.to_utc)
     except ValueError:
         return None
-    return where.at(ns).isoformat() if ns else None
+    return timezone.at(ns).isoformat() if ns else None
 
 
-def _grace(text: str) -> int:
-    """Parse an ISO 8601 duration into ns."""
+def _parse_grace(text: str) -> DurationNs:
+    """Parse the ISO 8601 duration by which an ``@after`` schedule may start late."""
     seconds = duration_seconds(text)
     if seconds is not None and re.search(r"\d", text):
         return seconds * SECOND
-    instead = "PT2H or P1DT12H"
+    suggestion = "PT2H or P1DT12H"
     with contextlib.suppress(ValueError):
         seconds = parse_with_unit(text) // SECOND
         unit, size = next(pair for pair in (("H", 3600), ("M", 60), ("S", 1)) if seconds % pair[1] == 0)
-        instead = f"PT{seconds // size}{unit}"
-    raise ScheduleError(f"@after … <{text}: the limit for late starts is an ISO 8601 duration: write {instead}")
+        suggestion = f"PT{seconds // size}{unit}"
+    raise ScheduleError(f"@after … <{text}: the limit for late starts is an ISO 8601 duration: write {suggestion}")

@@ -1,4 +1,4 @@
-"""Describe fires for people: their local time, and the effect of daylight saving time."""
+"""Describes a schedule's fires (due times) for users: their local time, and the effect of daylight saving time."""
 
 from __future__ import annotations
 
@@ -8,23 +8,22 @@ import msgspec
 
 from dkronpy.core.schedule.base import Schedule
 from dkronpy.core.schedule.local_clock import ClockSchedule
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 
 class Shift(StrEnum):
     """The effect of a clock change on a fire."""
 
     AFTER_GAP = "after_gap"
-    """The clock skips its time; it runs right after the gap."""
+    """The clock skips the scheduled time, so the job runs right after the gap."""
     FIRST_OF_TWO = "first_of_two"
-    """The clock shows its time twice; it only runs the first time."""
+    """The clock shows the scheduled time twice, and the job only runs the first time."""
 
 
 class Fire(msgspec.Struct, frozen=True, gc=False):
     """A fire, ready to be shown."""
 
-    at: int
-    """In ns since the epoch."""
+    at: TimeNs
     local: str
     """RFC 3339 in the schedule's time zone, with its offset."""
     clock_changed: bool
@@ -32,17 +31,17 @@ class Fire(msgspec.Struct, frozen=True, gc=False):
     shift: Shift | None
 
 
-def describe_fire(schedule: Schedule, fire: int, previous: int | None = None) -> Fire:
-    """Describe the fire at ``fire`` ns. ``previous`` is the fire before it, or the start of the preview."""
+def describe_fire(schedule: Schedule, fire: TimeNs, previous: TimeNs | None = None) -> Fire:
+    """Describe one fire. ``previous`` is the fire before it, or the start of the preview."""
     source = schedule.sources(fire)[0]
     zone = source.schedule.zone
     local = zone.at(fire)
     changed = previous is not None and zone.at(previous).utcoffset() != local.utcoffset()
     shift = None
     if isinstance(source.schedule, ClockSchedule) and not source.schedule.real_time:
-        named = zone.at(source.time)
+        nominal = zone.at(source.time)
         if source.schedule.moved(source.time // SECOND):
             shift = Shift.AFTER_GAP
-        elif named.replace(fold=1).utcoffset() != named.utcoffset():
+        elif nominal.replace(fold=1).utcoffset() != nominal.utcoffset():
             shift = Shift.FIRST_OF_TWO
     return Fire(fire, local.isoformat(), changed, shift)

@@ -1,4 +1,4 @@
-"""Schedules made of iCalendar rules."""
+"""Evaluates iCalendar recurrence rules (RRULE, RFC 5545), which `icalendar.py` has parsed."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ from dkronpy.core.schedule.local_clock import ClockSchedule, Times
 from dkronpy.core.schedule.years import YearDays
 from dkronpy.core.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND
 
-# ---- One RRULE of RFC 5545 on a clock without a time zone. Finds the next match by arithmetic, however old the rule
-# is.
+# ---- One RRULE on a clock without a time zone. The next match is computed directly, however old the rule is.
 #
 # A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). The
 # search alternates between the next period and the next match of the pattern, until both agree.
@@ -35,7 +34,8 @@ class Frequency(IntEnum):
     SECONDLY = 6
 
 
-_LENGTHS: Final = (0, 0, 7 * DAY, DAY, 3600, 60, 1)
+_PERIOD_SECONDS: Final = (0, 0, 7 * DAY, DAY, 3600, 60, 1)
+"""The length of a period, indexed by `Frequency`. Years and months have no fixed length."""
 
 
 class Recurrence(msgspec.Struct, frozen=True, gc=False):
@@ -47,23 +47,25 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     until: int
     """The last second that can match."""
     week_start: int
-    """0 for Monday."""
+    """The first day of the week, where 0 is Monday."""
     days: YearDays | None
     """None means every day."""
     times: Times
     positions: tuple[int, ...]
-    """The positions of the matching times in a period: 1 is the first, -1 the last. Empty means all."""
+    """BYSETPOS: which of a period's matches count, where 1 is the first and -1 the last. Empty means all."""
 
     @property
     def step(self) -> int | None:
         """The seconds between matches if they are constant, else None."""
         if self.days is not None or self.positions or self.frequency < Frequency.DAILY:
             return None
-        free = max(self.frequency - Frequency.DAILY, 0)
-        """The number of parts among hour, minute and second that the period determines."""
+        # Of hour, minute and second, the parts down to the frequency must allow every value, and the others only one.
+        varying_parts = max(self.frequency - Frequency.DAILY, 0)
         masks = ((self.times.hours, 24), (self.times.minutes, 60), (self.times.seconds, 60))
-        fits = all(mask.bit_count() == (size if place < free else 1) for place, (mask, size) in enumerate(masks))
-        return _LENGTHS[self.frequency] * self.interval if fits else None
+        is_regular = all(
+            mask.bit_count() == (size if index < varying_parts else 1) for index, (mask, size) in enumerate(masks)
+        )
+        return _PERIOD_SECONDS[self.frequency] * self.interval if is_regular else None
 
     def next(self, time: int) -> int | None:
         """Return the first match at or after ``time``; None if there is none."""
@@ -72,9 +74,9 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             if time > self.until or time >= LAST_SECOND + DAY:
                 return None
             aligned = self._align(time)
-            if self.positions and (position := self._chosen(aligned)) is not None:
+            if self.positions and (position := self._next_by_position(aligned)) is not None:
                 return position if position <= self.until else None
-            match = self._match(self._end(aligned) if self.positions else aligned)
+            match = self._next_pattern_match(self._period_end(aligned) if self.positions else aligned)
             if match is None:
                 return None
             if match == aligned and not self.positions:
@@ -82,63 +84,63 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             time = match
         return None
 
-    def _index(self, time: int) -> int:
+    def _period_index(self, time: int) -> int:
         """Return the number of the period that contains ``time``."""
         if self.frequency > Frequency.MONTHLY:
-            return (time - self._offset) // _LENGTHS[self.frequency]
+            return (time - self._period_origin) // _PERIOD_SECONDS[self.frequency]
         day = date.fromordinal(time // DAY + EPOCH_ORDINAL)
         return day.year if self.frequency is Frequency.YEARLY else day.year * 12 + day.month - 1
 
-    def _begin(self, index: int) -> int:
+    def _period_start(self, index: int) -> int:
         """Return the first second of a period."""
         if self.frequency > Frequency.MONTHLY:
-            return index * _LENGTHS[self.frequency] + self._offset
+            return index * _PERIOD_SECONDS[self.frequency] + self._period_origin
         year, month = (index, 0) if self.frequency is Frequency.YEARLY else divmod(index, 12)
-        return (
-            (date(year, month + 1, 1).toordinal() - EPOCH_ORDINAL) * DAY if year <= date.max.year else LAST_SECOND + DAY
-        )
+        if year > date.max.year:
+            return LAST_SECOND + DAY
+        return (date(year, month + 1, 1).toordinal() - EPOCH_ORDINAL) * DAY
 
     @property
-    def _offset(self) -> int:
+    def _period_origin(self) -> int:
         """A second at which a period begins. The epoch is a Thursday."""
         return (self.week_start - 3) * DAY if self.frequency is Frequency.WEEKLY else 0
 
     def _align(self, time: int) -> int:
         """Return the first second at or after ``time`` in a period of the rule."""
-        index = self._index(time)
-        ahead = (self._index(self.start) - index) % self.interval
-        return self._begin(index + ahead) if ahead else time
+        index = self._period_index(time)
+        ahead = (self._period_index(self.start) - index) % self.interval
+        return self._period_start(index + ahead) if ahead else time
 
-    def _end(self, time: int) -> int:
+    def _period_end(self, time: int) -> int:
         """Return the end of the period that contains ``time``."""
-        return self._begin(self._index(time) + 1)
+        return self._period_start(self._period_index(time) + 1)
 
-    def _match(self, time: int) -> int | None:
+    def _next_pattern_match(self, time: int) -> int | None:
         """Return the first second at or after ``time`` that matches the pattern."""
         day, rest = divmod(time, DAY)
         matching = self._next_day(day)
         if matching == day:
-            fits = self.times.next(rest)
-            if fits >= 0:
-                return day * DAY + fits
+            time_of_day = self.times.next(rest)
+            if time_of_day >= 0:
+                return day * DAY + time_of_day
             matching = self._next_day(day + 1)
         return None if matching is None else matching * DAY + self.times.next(0)
 
     def _next_day(self, day: int) -> int | None:
         return day if self.days is None else self.days.next(day)
 
-    def _chosen(self, time: int) -> int | None:
+    def _next_by_position(self, time: int) -> int | None:
         """Return the first time at or after ``time`` that ``positions`` selects in its period."""
-        begin, end = self._begin(self._index(time)), self._end(time)
+        begin, end = self._period_start(self._period_index(time)), self._period_end(time)
         first, last = begin // DAY, (end - 1) // DAY
         if self.frequency is Frequency.WEEKLY:
-            first = max(first, self.start // DAY)  # as in dateutil, the first week begins with the rule
+            first = max(first, self.start // DAY)  # As in dateutil, the first week begins at the rule's start.
         days: list[int] = []
         day = self._next_day(first)
         while day is not None and day <= last:
             days.append(day)
             day = self._next_day(day + 1)
-        times = self._times_of(begin)
+        times = self._times_in_period(begin)
         if times is None:
             return None
         size = times.count(DAY)
@@ -149,7 +151,7 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
                 chosen.append(days[index] * DAY + times.nth(nth))
         return min((candidate for candidate in chosen if candidate >= time), default=None)
 
-    def _times_of(self, begin: int) -> Times | None:
+    def _times_in_period(self, begin: int) -> Times | None:
         """Return the pattern's times of day in the period that begins at ``begin``."""
         if self.frequency < Frequency.HOURLY:
             return self.times
@@ -164,7 +166,7 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
 
 # ---- Schedules made of iCalendar rules and dates.
 
-_NEVER: Final = LAST_SECOND + 10 * DAY
+_NEVER_SECOND: Final = LAST_SECOND + 10 * DAY
 
 
 class Rule(ClockSchedule, frozen=True, gc=False):
@@ -172,7 +174,7 @@ class Rule(ClockSchedule, frozen=True, gc=False):
 
     rules: tuple[Recurrence, ...]
     dates: tuple[int, ...] = ()
-    """Ascending."""
+    """The additional times (RDATE), in ascending order."""
     removed: frozenset[int] = frozenset()
     removed_days: frozenset[int] = frozenset()
 
@@ -182,7 +184,8 @@ class Rule(ClockSchedule, frozen=True, gc=False):
 
     def next_local(self, local: int) -> int:
         while True:
-            earliest = min((time for rule in self.rules if (time := rule.next(local)) is not None), default=_NEVER)
+            matches = (time for rule in self.rules if (time := rule.next(local)) is not None)
+            earliest = min(matches, default=_NEVER_SECOND)
             index = bisect_left(self.dates, local)
             if index < len(self.dates):
                 earliest = min(earliest, self.dates[index])

@@ -1,4 +1,4 @@
-"""The names of time zones."""
+"""Finds the IANA name of a host's time zone, and suggests IANA names for the other zone names that users write."""
 
 from __future__ import annotations
 
@@ -63,19 +63,19 @@ _ABBREVIATIONS: Final = {
     "EAT": "Africa/Nairobi",
     "SAST": "Africa/Johannesburg",
 }
-"""Large cities whose clocks show an abbreviation."""
-_GERMAN: Final = {"MEZ": "CET", "MESZ": "CEST", "OEZ": "EET", "OESZ": "EEST"}
-_UTC: Final = {"UTC", "Etc/UTC", "UCT", "Etc/UCT", "Universal", "Etc/Universal", "Zulu", "Etc/Zulu"}
-_HINT: Final = "use an IANA name such as Europe/Berlin or UTC"
-_OFFSET: Final = re.compile(r"(?:GMT|(?:ETC/)?UTC)?([+-])(\d{1,2})(?::?([0-5]\d))?", re.ASCII)
-_POSIX: Final = re.compile(r"([A-Z]{3,5})[+-]?\d{1,2}([A-Z]{3,5})?(?:,.*)?", re.ASCII)
+"""For each abbreviation, the zones of large cities that use it."""
+_GERMAN_ABBREVIATIONS: Final = {"MEZ": "CET", "MESZ": "CEST", "OEZ": "EET", "OESZ": "EEST"}
+_UTC_NAMES: Final = {"UTC", "Etc/UTC", "UCT", "Etc/UCT", "Universal", "Etc/Universal", "Zulu", "Etc/Zulu"}
+_DEFAULT_HINT: Final = "use an IANA name such as Europe/Berlin or UTC"
+_OFFSET_PATTERN: Final = re.compile(r"(?:GMT|(?:ETC/)?UTC)?([+-])(\d{1,2})(?::?([0-5]\d))?", re.ASCII)
+_POSIX_RULE_PATTERN: Final = re.compile(r"([A-Z]{3,5})[+-]?\d{1,2}([A-Z]{3,5})?(?:,.*)?", re.ASCII)
 """The form of the variable TZ, such as CET-1CEST."""
 
 
 def known_zone(name: str) -> tzinfo | None:
     """Return the data of the zone with an IANA name such as ``Europe/Berlin``; None if there is none."""
-    if name in _UTC:
-        return UTC  # In containers, the file for UTC may be that of another zone, see host_zone.
+    if name in _UTC_NAMES:
+        return UTC  # In containers, the file for UTC may be that of another zone, see `_name_from_file`.
     # right/… counts leap seconds, and posix/… duplicates the others.
     if re.fullmatch(r"(?!right/|posix/)[A-Za-z][A-Za-z0-9_+\-/]{0,63}", name):
         with contextlib.suppress(ZoneInfoNotFoundError, ValueError, OSError):  # OSError: the name is a directory
@@ -95,7 +95,7 @@ def windows_zone(name: str) -> str | None:
 
 @functools.cache
 def _windows_zones() -> dict[str, str]:
-    from tzlocal.windows_tz import win_tz  # only needed for such names
+    from tzlocal.windows_tz import win_tz  # Imported late, because it is rarely needed.
 
     return {name.lower(): zone for name, zone in win_tz.items()}
 
@@ -103,22 +103,22 @@ def _windows_zones() -> dict[str, str]:
 def advice(name: str) -> str:
     """Say which IANA name to write instead of an unknown one."""
     word = " ".join(name.split()).strip("\"'").replace("\N{MINUS SIGN}", "-")
-    if offset := _OFFSET.fullmatch(word.upper().replace(" ", "")):
-        return _for_offset(*offset.groups())
+    if offset := _OFFSET_PATTERN.fullmatch(word.upper().replace(" ", "")):
+        return _suggest_for_offset(*offset.groups())
     if (zone := windows_zone(word)) is not None:
         return f"did you mean {zone}?"
-    posix = _POSIX.fullmatch(word.upper())
-    short = (posix[2] or posix[1]) if posix else word.upper()
-    if zone := _ABBREVIATIONS.get(_GERMAN.get(short, short)):
-        return f"name a city's zone instead, such as {_any_of(zone.split())}"
+    posix = _POSIX_RULE_PATTERN.fullmatch(word.upper())
+    abbreviation = (posix[2] or posix[1]) if posix else word.upper()
+    if zone := _ABBREVIATIONS.get(_GERMAN_ABBREVIATIONS.get(abbreviation, abbreviation)):
+        return f"name a city's zone instead, such as {join_with_or(zone.split())}"
     names = {known.lower(): known for known in sorted(available_timezones()) if not known.startswith("Etc/GMT")}
-    wanted = word.lower().replace(" ", "_")
-    close = [wanted] if wanted in names else [lower for lower in names if lower.endswith("/" + wanted)]
-    close = (close or difflib.get_close_matches(wanted, names, n=1, cutoff=0.75))[:3]
-    return f"did you mean {_any_of([names[lower] for lower in close])}?" if close else _HINT
+    normalized = word.lower().replace(" ", "_")
+    close = [normalized] if normalized in names else [lower for lower in names if lower.endswith("/" + normalized)]
+    close = (close or difflib.get_close_matches(normalized, names, n=1, cutoff=0.75))[:3]
+    return f"did you mean {join_with_or([names[lower] for lower in close])}?" if close else _DEFAULT_HINT
 
 
-def _for_offset(sign: str, hours: str, minutes: str | None) -> str:
+def _suggest_for_offset(sign: str, hours: str, minutes: str | None) -> str:
     """Name zones for an offset such as +05:30."""
     offset = timedelta(hours=int(hours), minutes=int(minutes or 0)) * (-1 if sign == "-" else 1)
     if not offset:
@@ -128,7 +128,7 @@ def _for_offset(sign: str, hours: str, minutes: str | None) -> str:
     fixed = ""
     if int(minutes or 0) == 0 and timedelta(hours=-12) <= offset <= timedelta(hours=14):
         fixed = f"Etc/GMT{'-' if sign == '+' else '+'}{int(hours)}, which is UTC{sign}{int(hours)}"
-    return f"write {', or '.join(filter(None, (fixed, city)))}" if fixed or city else _HINT
+    return f"write {', or '.join(filter(None, (fixed, city)))}" if fixed or city else _DEFAULT_HINT
 
 
 def _standard_offset(name: str) -> timedelta:
@@ -137,17 +137,19 @@ def _standard_offset(name: str) -> timedelta:
     return min(datetime(2026, month, 1, tzinfo=UTC).astimezone(zone).utcoffset() or timedelta() for month in (1, 7))
 
 
-def _any_of(names: list[str]) -> str:
-    *most, last = names
-    return f"{', '.join(most)} or {last}" if most else last
+def join_with_or(names: list[str]) -> str:
+    *others, last = names
+    return f"{', '.join(others)} or {last}" if others else last
 
 
 # ---- Find the IANA name of a host's time zone.
 
-_WEEK: Final = 7 * 86_400
-_PAST: Final = range(-2_208_988_800, 1_767_225_600, 6 * _WEEK)
+_WEEK_SECONDS: Final = 7 * 86_400
+_PAST_SAMPLE_SECONDS: Final = range(-2_208_988_800, 1_767_225_600, 6 * _WEEK_SECONDS)
 """Times from 1900 to 2025, by which to choose between zones that agree today."""
-_COMING: Final = range(_PAST.stop, _PAST.stop + 20 * 52 * _WEEK, _WEEK)
+_FUTURE_SAMPLE_SECONDS: Final = range(
+    _PAST_SAMPLE_SECONDS.stop, _PAST_SAMPLE_SECONDS.stop + 20 * 52 * _WEEK_SECONDS, _WEEK_SECONDS
+)
 """Times from 2026 to 2045, when the clocks of the host and of its zone must agree."""
 
 
@@ -156,31 +158,31 @@ def host_zone(setting: str | None, localtime: Path, timezone: Path) -> str:
     file /etc/localtime. Without both, the zone is the one named in the file /etc/timezone (``timezone``), else UTC.
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name."""
-    written = _written(timezone)
+    configured_name = _read_zone_name(timezone)
     source, setting = "TZ", None if setting is None else setting.removeprefix(":")
     if setting in (None, "localtime", str(localtime)):
         if localtime.is_symlink() or localtime.is_file():
-            return _of_file(localtime, written)
-        source, setting = str(timezone), written
+            return _name_from_file(localtime, configured_name)
+        source, setting = str(timezone), configured_name
     if not setting:
         return "UTC"
     if setting.startswith("/"):
-        return _of_file(Path(setting), written)
-    return setting if known_zone(setting) else _of_rule(setting, source)
+        return _name_from_file(Path(setting), configured_name)
+    return setting if known_zone(setting) else _name_from_rule(setting, source)
 
 
-def _written(path: Path) -> str:
+def _read_zone_name(path: Path) -> str:
     """Return the name in a file such as /etc/timezone, which can have comments; "" if it has none."""
     try:
         lines = path.read_text(encoding="utf-8-sig", errors="replace").splitlines()
-    except OSError:  # most often there is none
+    except OSError:  # Most hosts have no such file.
         return ""
     return next(filter(None, (line.partition("#")[0].strip() for line in lines)), "")
 
 
-def _of_file(path: Path, written: str) -> str:
-    """Return the zone of a file such as /etc/localtime: by the name of the file that it links to, else by its contents.
-    ``written`` comes first if several names fit."""
+def _name_from_file(path: Path, configured_name: str) -> str:
+    """Return the zone name of a file such as /etc/localtime, from the target of the link or else from the content.
+    ``configured_name`` is preferred if several names fit."""
     name = os.path.realpath(path).rpartition("zoneinfo/")[2].removeprefix("posix/")
     known = known_zone(name)
     # In a container, a file mounted over /etc/localtime may replace the one that it links to, usually UTC's.
@@ -188,45 +190,48 @@ def _of_file(path: Path, written: str) -> str:
         return name
     try:
         with path.open("rb") as file:
-            clock = ZoneInfo.from_file(file)
+            rules = ZoneInfo.from_file(file)
     except (OSError, ValueError) as error:
-        raise _unknown(f"{path} can't be read ({error}): set TZ to the zone's name, such as Europe/Berlin") from error
-    if all(_shown(clock, at)[0] == 0 for at in _COMING):
+        raise _unknown_zone_error(
+            f"{path} can't be read ({error}): set TZ to the zone's name, such as Europe/Berlin"
+        ) from error
+    if all(_offset_and_name(rules, at)[0] == 0 for at in _FUTURE_SAMPLE_SECONDS):
         return name if known else "UTC"
-    if (found := _same_clock(clock, written, _PAST)) is None:
-        raise _unknown(f"No zone has the clock of {path}: set TZ to the zone's name, such as Europe/Berlin")
+    if (found := _find_matching_zone(rules, configured_name, _PAST_SAMPLE_SECONDS)) is None:
+        raise _unknown_zone_error(f"No zone has the clock of {path}: set TZ to the zone's name, such as Europe/Berlin")
     return found
 
 
-def _of_rule(text: str, source: str) -> str:
+def _name_from_rule(text: str, source: str) -> str:
     """Return the zone that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``, found in ``source``."""
     if match := re.fullmatch(r"(?:UTC|GMT)([+-]?)(\d{1,2})", text, re.ASCII):
-        west, hours = "+" if match[1] == "-" else "-", int(match[2])
+        sign, hours = "+" if match[1] == "-" else "-", int(match[2])
         if not hours:
             return "UTC"
-        raise _unknown(
-            f"TZ={text} looks like UTC{match[1] or '+'}{hours}, but programs read it as UTC{west}{hours}: set TZ to"
+        raise _unknown_zone_error(
+            f"TZ={text} looks like UTC{match[1] or '+'}{hours}, but programs read it as UTC{sign}{hours}: set TZ to"
             f" Etc/GMT-{hours} for UTC+{hours}, or to Etc/GMT+{hours} for UTC-{hours}"
         )
-    clock = clock_of(text)
-    name = None if clock is None else _same_clock(clock, "", _COMING)
+    rules = clock_of(text)
+    name = None if rules is None else _find_matching_zone(rules, "", _FUTURE_SAMPLE_SECONDS)
     if name is None:
-        raise _unknown(f"{source} says {text[:64]!r}: {advice(text[:64])}")
+        raise _unknown_zone_error(f"{source} says {text[:64]!r}: {advice(text[:64])}")
     return name
 
 
 def clock_of(rule: str) -> ZoneInfo | None:
-    """Return the clock that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``; None if it is no rule."""
+    """Return the zone that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``, or None for an invalid rule."""
+    # ZoneInfo only reads a rule as the footer of a TZif file, so this builds a minimal one.
     head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 1, 4) + bytes(6) + b"UTC\0"
     try:
         return ZoneInfo.from_file(BytesIO(head * 2 + f"\n{rule}\n".encode()))
-    except ValueError:  # also if it does not say when summer time begins
+    except ValueError:  # This includes rules that don't say when summer time begins.
         return None
 
 
 def rule_of(name: str) -> str:
     """Return the rule that a known zone follows from now on, which is the last line of its file; "" for UTC."""
-    if name in _UTC:
+    if name in _UTC_NAMES:
         return ""
     files = (*(Path(folder, name) for folder in TZPATH), resources.files("tzdata.zoneinfo").joinpath(name))
     content = next((file.read_bytes() for file in files if file.is_file()), b"")
@@ -239,51 +244,62 @@ def is_same_clock(name: str, other: str) -> bool:
     one, two = known_zone(name), known_zone(other)
     if name == other or one is None or two is None:
         return name == other
-    return all(_shown(one, at)[0] == _shown(two, at)[0] for at in (*_around_changes(one), *_around_changes(two)))
+    times = _sample_times(one) + _sample_times(two)
+    return all(_offset_and_name(one, at)[0] == _offset_and_name(two, at)[0] for at in times)
 
 
-def _unknown(why: str) -> ScheduleError:
-    return ScheduleError(f"this host's time zone is unknown. {why}", "timezone")
+def _unknown_zone_error(reason: str) -> ScheduleError:
+    return ScheduleError(f"this host's time zone is unknown. {reason}", "timezone")
 
 
-def _same_clock(clock: ZoneInfo, written: str, moments: Sequence[int]) -> str | None:
-    """Return the zone that has the same clock from 2026 on, and in most of the ``moments``. Of equals, the one that is
-    ``written`` or a large city comes first.
+def _find_matching_zone(rules: ZoneInfo, configured_name: str, sample_times: Sequence[int]) -> str | None:
+    """Return the name of the zone that agrees with the ``rules`` from 2026 on, and at the most ``sample_times``. In a
+    tie, ``configured_name`` wins, then large cities.
 
-    If there is none, the host may have data of another year. Then ``written`` counts if it mostly agrees."""
-    coming = [(at, _shown(clock, at)[0]) for at in _around_changes(clock)]
-    shown = [(at, _shown(clock, at)) for at in moments]
-    best, most = None, -1
-    for name in dict.fromkeys([written, *cities(), *sorted(available_timezones())]):
+    If no zone agrees, the host's zone data may be of another release. ``configured_name`` then counts if it mostly
+    agrees."""
+    future_offsets = [(at, _offset_and_name(rules, at)[0]) for at in _sample_times(rules)]
+    samples = [(at, _offset_and_name(rules, at)) for at in sample_times]
+    best, best_score = None, -1
+    for name in dict.fromkeys([configured_name, *cities(), *sorted(available_timezones())]):
         zone = known_zone(name)
         if zone is None:
             continue
-        fits = all(_shown(zone, at)[0] == wanted for at, wanted in coming)
-        if fits or name == written:
-            agreeing = sum(_shown(zone, at) == wanted for at, wanted in shown)
-            if fits and agreeing == len(shown):
+        matches_future = all(_offset_and_name(zone, at)[0] == expected for at, expected in future_offsets)
+        if matches_future or name == configured_name:
+            agreeing = sum(_offset_and_name(zone, at) == expected for at, expected in samples)
+            if matches_future and agreeing == len(samples):
                 return name
-            if agreeing > most and (fits or agreeing > 0.9 * len(shown)):
-                best, most = name, agreeing if fits else -1
+            if agreeing > best_score and (matches_future or agreeing > 0.9 * len(samples)):
+                best, best_score = name, agreeing if matches_future else -1
     return best
 
 
-def _around_changes(clock: tzinfo) -> list[int]:
+def _sample_times(rules: tzinfo) -> list[int]:
     """Return a time in each coming week, and the seconds before and after each change of the clock."""
-    times = list(_COMING)
-    for low in _COMING:
-        high = low + _WEEK
-        after = _shown(clock, high)[0]
-        if _shown(clock, low)[0] != after:
-            while high - low > 1:
-                middle = (low + high) // 2
-                low, high = (low, middle) if _shown(clock, middle)[0] == after else (middle, high)
-            times += low, high
+    times = list(_FUTURE_SAMPLE_SECONDS)
+    for low in _FUTURE_SAMPLE_SECONDS:
+        high = low + _WEEK_SECONDS
+        if _offset_and_name(rules, low)[0] != _offset_and_name(rules, high)[0]:
+            change = find_offset_change(rules, low, high)
+            times += change - 1, change
     return times
 
 
-def _shown(zone: tzinfo, second: int) -> tuple[float, str | None]:
-    """Return the offset and the name that a clock shows at ``second`` (since the epoch)."""
+def find_offset_change(zone: tzinfo, low: int, high: int) -> int:
+    """Return the first second after ``low`` at which the zone has the same UTC offset as at ``high``."""
+    offset = datetime.fromtimestamp(high, zone).utcoffset()
+    while high - low > 1:
+        middle = (low + high) // 2
+        if datetime.fromtimestamp(middle, zone).utcoffset() == offset:
+            high = middle
+        else:
+            low = middle
+    return high
+
+
+def _offset_and_name(zone: tzinfo, second: int) -> tuple[float, str | None]:
+    """Return a zone's UTC offset in seconds and its abbreviation at a Unix time."""
     local = datetime.fromtimestamp(second, zone)
     offset = local.utcoffset()
     assert offset is not None

@@ -1,4 +1,4 @@
-"""Time zones and local times."""
+"""Converts between Unix time and local time, and holds the process's default time zone."""
 
 from __future__ import annotations
 
@@ -14,33 +14,32 @@ from typing import Any, Final, NamedTuple, cast
 
 from dkronpy.core.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.core.schedule.errors import ScheduleError
-from dkronpy.core.schedule.zone_names import advice, clock_of, host_zone, known_zone
+from dkronpy.core.schedule.zone_names import advice, clock_of, find_offset_change, host_zone, known_zone
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_list
 from dkronpy.core.values.times import has_offset, parse_time, rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo.
 
 DAY: Final = 86_400
 EPOCH_ORDINAL: Final = date(1970, 1, 1).toordinal()
-"""Days of `datetime.date` before the epoch."""
+"""The `date.toordinal` of 1970-01-01."""
 FIRST_SECOND: Final = 0
-"""Schedules begin at the epoch …"""
+"""The Unix time at which schedules begin."""
 LAST_SECOND: Final = (2**63 - 1) // SECOND
-"""… and end on 2262-04-11, where 64-bit nanoseconds do."""
-_REACH: Final = 400 * DAY
+"""The Unix time at which schedules end: 2262-04-11, the limit of 64-bit nanoseconds."""
+_SEARCH_RANGE_SECONDS: Final = 400 * DAY
 """The span in which to search for a change of offset: a little more than a year."""
-_STEP: Final = 5 * DAY
+_SEARCH_STEP_SECONDS: Final = 5 * DAY
 """The step of the search. Since 1970 no zone has changed twice within 6.9 days, and none plans to."""
 
 
 class Span(NamedTuple):
-    """The seconds [start, end) of UTC in which local time is UTC + ``offset`` seconds.
+    """The Unix seconds [start, end) in which local time is UTC + ``offset`` seconds.
 
-    ``resume`` is what the previous local clock would have shown at ``start``. There, local time jumps from ``resume``
-    to ``start + offset``: forward over a gap, or back to repeat the time up to ``resume``.
-    """
+    At ``start``, local time jumps from ``previous_local_end`` to ``start + offset``. It jumps forward over a gap, or
+    back to repeat some time."""
 
     start: int
     end: int
@@ -49,7 +48,7 @@ class Span(NamedTuple):
 
 
 class Zone:
-    """A time zone of the IANA database. Create it with `zone`, which returns the same object for the same name."""
+    """A time zone of the IANA database. `get_zone` returns the same object for the same name."""
 
     __slots__ = ("_info", "_last", "_spans", "name")
 
@@ -57,7 +56,7 @@ class Zone:
         self.name: Final = name
         self._info: Final = info
         self._spans: list[Span] = []
-        fixed = info.utcoffset(None)  # known without a date only if the offset never changes
+        fixed = info.utcoffset(None)  # This is None unless the offset never changes.
         if fixed is not None:
             offset = int(fixed.total_seconds())
             self._spans.append(Span(FIRST_SECOND - DAY, LAST_SECOND + DAY, offset, FIRST_SECOND - DAY + offset))
@@ -71,22 +70,22 @@ class Zone:
         last = self._last
         if last.start <= second < last.end:
             return last
-        spans = self._spans  # replaced rather than changed, because other threads may read it
-        index = bisect_right(spans, (second + 1,))  # compares tuples: finds the spans that start at or before `second`
+        spans = self._spans  # The list is replaced rather than changed, because other threads may read it.
+        index = bisect_right(spans, (second + 1,))  # This counts the spans that start at or before `second`.
         if index and second < spans[index - 1].end:
             span = spans[index - 1]
         else:
-            span = self._find(second)
+            span = self._find_span(second)
             self._spans = [*spans[:index], span, *spans[index:]]
         self._last = span
         return span
 
-    def at(self, ns: int) -> datetime:
+    def at(self, ns: TimeNs) -> datetime:
         """Return the local date and time at ``ns``, truncated to microseconds."""
         return datetime.fromtimestamp(ns // SECOND, self._info).replace(microsecond=ns // 1_000 % 1_000_000)
 
     def replaced(self, second: int) -> int | None:
-        """Return the first second after ``second`` from which another zone takes the place of this one, if any."""
+        """Return the next second at which the cluster's default zone is switched to another one, if there is any."""
         del second
         return None
 
@@ -107,27 +106,20 @@ class Zone:
         assert offset is not None
         return int(offset.total_seconds())
 
-    def _find(self, second: int) -> Span:
+    def _find_span(self, second: int) -> Span:
         """Search in steps for the changes of offset around ``second``, then locate them by bisection."""
         offset = self._offset(second)
         low = high = second
-        while low > max(second - _REACH, FIRST_SECOND) and self._offset(low - _STEP) == offset:
-            low -= _STEP
-        while high < min(second + _REACH, LAST_SECOND) and self._offset(high + _STEP) == offset:
-            high += _STEP
+        step = _SEARCH_STEP_SECONDS
+        while low > max(second - _SEARCH_RANGE_SECONDS, FIRST_SECOND) and self._offset(low - step) == offset:
+            low -= step
+        while high < min(second + _SEARCH_RANGE_SECONDS, LAST_SECOND) and self._offset(high + step) == offset:
+            high += step
         # If no change is found, end the span where no repeated hour can overlap its end.
-        before, after = self._offset(low - _STEP), self._offset(high + _STEP)
-        start = min(low + _STEP, second) if before == offset else self._change(low - _STEP, low)
-        end = high + 1 if after == offset else self._change(high, high + _STEP)
+        before, after = self._offset(low - step), self._offset(high + step)
+        start = min(low + step, second) if before == offset else find_offset_change(self._info, low - step, low)
+        end = high + 1 if after == offset else find_offset_change(self._info, high, high + step)
         return Span(start, end, offset, start + self._offset(start - 1))
-
-    def _change(self, low: int, high: int) -> int:
-        """Return the first second after ``low`` with the offset of ``high``."""
-        offset = self._offset(high)
-        while high - low > 1:
-            middle = (low + high) // 2
-            low, high = (low, middle) if self._offset(middle) == offset else (middle, high)
-        return high
 
 
 @functools.cache
@@ -156,12 +148,12 @@ def local_zone() -> str:
     return present_zone()
 
 
-# ---- The zone of everything that names none. On a server it is the cluster's, which the mirror keeps up to date.
+# ---- The default zone. On a server it is the cluster's zone, and is updated whenever the stored setting changes.
 
 
-class _ChangedZone(Zone):
-    """One zone before the second ``since``, and another from then on. Unlike a change of clocks, this skips and repeats
-    no local time. So past fires stay what they were, and a leader finds nothing to catch up."""
+class _SwitchedZone(Zone):
+    """One zone before the second ``since``, and another from then on. Unlike daylight saving time, the switch makes up
+    for no skipped local time. So past scheduled times stay as they were, and the leader has nothing to catch up."""
 
     __slots__ = ("_before", "_since")
 
@@ -180,7 +172,7 @@ class _ChangedZone(Zone):
             return span
         return span._replace(start=since, resume=max(span.resume, since + span.offset))
 
-    def at(self, ns: int) -> datetime:
+    def at(self, ns: TimeNs) -> datetime:
         return self._before.at(ns) if ns // SECOND < self._since else super().at(ns)
 
     def replaced(self, second: int) -> int | None:
@@ -193,12 +185,12 @@ _cluster_zone: Zone | None = None
 def share_zone(record: ClusterZone | None) -> None:
     """Make a cluster's zone the default of this process; None stands for this host's."""
     global _cluster_zone
-    _cluster_zone = None if record is None else _of_periods(record.periods)
+    _cluster_zone = None if record is None else _zone_from_periods(record.periods)
 
 
 @contextlib.contextmanager
 def shared_zone(record: ClusterZone | None) -> Generator[None]:
-    """Make a cluster's zone the default for a while, in which nothing may be awaited."""
+    """Make a cluster's zone the default within the block. Don't await there, or other tasks would see it."""
     global _cluster_zone
     before = _cluster_zone
     share_zone(record)
@@ -219,12 +211,12 @@ def zone_or_default(name: str) -> Zone:
 
 
 @functools.lru_cache(maxsize=64)
-def _of_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
+def _zone_from_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
     earlier, last = periods[:-1], periods[-1]
     known = known_zone(last.name)
     info = known or clock_of(last.rule) or UTC
     if earlier:
-        return _ChangedZone(_of_periods(earlier), last.since // SECOND, last.name, info)
+        return _SwitchedZone(_zone_from_periods(earlier), last.since // SECOND, last.name, info)
     return zone(last.name) if known else Zone(last.name, info)
 
 
@@ -238,10 +230,10 @@ def zone_or_utc(name: str) -> Zone:
 
 # ---- Adds the offset of the right time zone to times that users write without one.
 
-_TIMES: Final = (("starts_at", False), ("expires_at", True), ("at", False), ("from", False), ("to", True))
-_NAMED_ZONE: Final = re.compile(r"(.*\S)\s+([A-Z]\w+/[\w/+-]+)", re.ASCII | re.DOTALL)
-_FIELDS: Final = (*(field for field, _ in _TIMES), "blackouts")
-_BLACKOUT_TIMES: Final = (("start", False), ("end", True))
+_TIME_FIELDS: Final = (("starts_at", False), ("expires_at", True), ("at", False), ("from", False), ("to", True))
+_ZONE_SUFFIX_PATTERN: Final = re.compile(r"(.*\S)\s+([A-Z]\w+/[\w/+-]+)", re.ASCII | re.DOTALL)
+_FIELDS_WITH_TIMES: Final = (*(field for field, _ in _TIME_FIELDS), "blackouts")
+_BLACKOUT_TIME_FIELDS: Final = (("start", False), ("end", True))
 
 
 def with_offsets(data: object) -> object:
@@ -256,46 +248,49 @@ def with_offsets(data: object) -> object:
     if not isinstance(data, dict):
         return data
     record: dict[str, Any] = data
-    if not any(map(record.get, _FIELDS)):
+    if not any(map(record.get, _FIELDS_WITH_TIMES)):
         return record
     errors: list[tuple[str, str]] = []
     timezone = record.get("timezone")
-    found = _resolved(record, _TIMES, timezone, "", errors)
+    result = _resolve_times(record, _TIME_FIELDS, timezone, "", errors)
     blackouts = as_list(record.get("blackouts"))
     if isinstance(blackouts, list) and blackouts:
         resolved = [
-            _resolved(cast("dict[str, Any]", blackout), _BLACKOUT_TIMES, timezone, f"blackouts.{index}.", errors)
+            _resolve_times(
+                cast("dict[str, Any]", blackout), _BLACKOUT_TIME_FIELDS, timezone, f"blackouts.{index}.", errors
+            )
             if isinstance(blackout, dict)
             else blackout
             for index, blackout in enumerate(cast("list[object]", blackouts))
         ]
-        found = {**found, "blackouts": resolved}
+        result = {**result, "blackouts": resolved}
     if errors:
         raise SpecError(list(dict.fromkeys(errors)))
-    return found
+    return result
 
 
-def _resolved(
+def _resolve_times(
     record: dict[str, Any],
     fields: tuple[tuple[str, bool], ...],
     timezone: object,
     path: str,
     errors: list[tuple[str, str]],
 ) -> dict[str, Any]:
-    """Return the record with its time `fields` in RFC 3339. The second part of each says whether it ends something."""
+    """Return the record with its time ``fields`` in RFC 3339. Each field is given as (name, whether it ends a
+    period)."""
     for field, end in fields:
         text = record.get(field)
         if not isinstance(text, str) or not text or has_offset(text):
             continue
-        own = record.get("timezone") or timezone
-        if (named := _NAMED_ZONE.fullmatch(text)) is not None:
-            text, own = named.groups()
+        zone_name = record.get("timezone") or timezone
+        if (zone_suffix := _ZONE_SUFFIX_PATTERN.fullmatch(text)) is not None:
+            text, zone_name = zone_suffix.groups()
         try:
-            where = zone_or_default(own if isinstance(own, str) else "")
-            record = {**record, field: rfc3339(parse_time(text, where.to_utc, end=end))}
+            time_zone = zone_or_default(zone_name if isinstance(zone_name, str) else "")
+            record = {**record, field: rfc3339(parse_time(text, time_zone.to_utc, end=end))}
         except ScheduleError as error:
-            at_fault = f"{path}{field}" if named else f"{path}timezone" if record.get("timezone") else "timezone"
-            errors.append((at_fault, str(error)))
+            zone_field = f"{path}timezone" if record.get("timezone") else "timezone"
+            errors.append((f"{path}{field}" if zone_suffix else zone_field, str(error)))
         except ValueError as error:
             errors.append((f"{path}{field}", str(error)))
     return record

@@ -1,24 +1,20 @@
-"""The old and new values of an object, as an act keeps them: without secrets, and limited in size."""
+"""Computes the old and new values that an audit event stores, without secrets and within a size limit."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from itertools import takewhile
-from operator import eq
+from os.path import commonprefix
 from typing import Any, Final, cast
 
 import msgspec
 
 MAX_VALUES: Final = 6000
-"""The most bytes of an act's values as JSON. With them, an act fits into the 8 KB that syslog daemons take."""
+"""The limit for an event's values as JSON, so that the event fits into the 8 KB that syslog daemons accept."""
 MASK: Final = "***"
-"""Stands for a value that is not shown."""
-_MORE: Final = "…"
-"""Stands for what was cut from a text or a list."""
-_LEAST: Final = 200
-"""The bytes that a field gets at least, as long as there are any left."""
-_EMPTY: Final[tuple[Any, ...]] = (None, "", (), [], {})
+_ELLIPSIS: Final = "…"
+_MIN_FIELD_BYTES: Final = 200
+_EMPTY_VALUES: Final[tuple[Any, ...]] = (None, "", (), [], {})
 
 FieldValues = Mapping[str, Any]
 """The fields of an object, as users write them. Any of them, also within other objects, may be `Concealed`."""
@@ -26,14 +22,14 @@ FieldValues = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Concealed:
-    """A secret. An act says that it has changed, but only keeps what is `shown`."""
+    """A secret value. An audit event records that it has changed, but stores `shown` in its place."""
 
     value: Any
     shown: Any = MASK
 
 
 class Difference(msgspec.Struct, frozen=True, gc=False):
-    """The values of a field before and after an act; None where it had none. `field` is a path such as `tags.team`."""
+    """The old and new value of a field, each None if it was not set. `field` is a path such as `tags.team`."""
 
     field: str
     old: Any
@@ -41,19 +37,20 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
 
 
 def concealed(values: Mapping[str, Any]) -> dict[str, Concealed]:
-    """Return secrets of which acts only keep the names."""
+    """Mark all values as secret, so that an audit event only stores their names."""
     return {name: Concealed(value) for name, value in values.items()}
 
 
 def differences(old: FieldValues | None, new: FieldValues | None) -> tuple[tuple[Difference, ...], bool]:
     """Return the fields that differ, and whether any were shortened or left out. None stands for an absent object."""
     before, after = (dict(by_path(values or {})) for values in (old, new))
-    whole = [
-        Difference(field, _shown(before.get(field)), _shown(after.get(field)))
+    changes = [
+        Difference(field, _to_json_value(before.get(field)), _to_json_value(after.get(field)))
         for field in {**before, **after}
-        if before.get(field) != after.get(field) and not (before.get(field) in _EMPTY and after.get(field) in _EMPTY)
+        if before.get(field) != after.get(field)
+        and not (before.get(field) in _EMPTY_VALUES and after.get(field) in _EMPTY_VALUES)
     ]
-    return (tuple(whole), False) if _size(whole) <= MAX_VALUES else (_fitted(whole), True)
+    return (tuple(changes), False) if _json_size(changes) <= MAX_VALUES else (_shrink_to_limit(changes), True)
 
 
 def by_path(values: FieldValues, prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -65,55 +62,55 @@ def by_path(values: FieldValues, prefix: str = "") -> Iterator[tuple[str, Any]]:
             yield prefix + name, value
 
 
-def _shown(value: object) -> Any:
-    """Return a value as it is read back from JSON."""
+def _to_json_value(value: object) -> Any:
+    """Return a value, or a secret's mask, in the form that it has after a round trip through JSON."""
     return msgspec.json.decode(msgspec.json.encode(value.shown if isinstance(value, Concealed) else value))
 
 
-def _size(value: object) -> int:
+def _json_size(value: object) -> int:
     return len(msgspec.json.encode(value))
 
 
 # ---- Values that are too large. Small ones stay whole, and the others share the room that is left.
 
 
-def _fitted(whole: list[Difference]) -> tuple[Difference, ...]:
-    room, kept = MAX_VALUES - 1, dict[str, Difference]()
-    for index, one in enumerate(sorted(whole, key=_size)):
-        share = min(room, max(room // (len(whole) - index), _LEAST)) - 1
-        short = one if _size(one) <= share else _shortened(one, share)
-        if _size(short) <= share:
-            kept[one.field] = short
-            room -= _size(short) + 1
-    return tuple(kept[one.field] for one in whole if one.field in kept)
+def _shrink_to_limit(changes: list[Difference]) -> tuple[Difference, ...]:
+    available_bytes, kept = MAX_VALUES - 1, dict[str, Difference]()
+    for index, change in enumerate(sorted(changes, key=_json_size)):
+        share = min(available_bytes, max(available_bytes // (len(changes) - index), _MIN_FIELD_BYTES)) - 1
+        short = change if _json_size(change) <= share else _shorten(change, share)
+        if _json_size(short) <= share:
+            kept[change.field] = short
+            available_bytes -= _json_size(short) + 1
+    return tuple(kept[change.field] for change in changes if change.field in kept)
 
 
-def _shortened(one: Difference, room: int) -> Difference:
-    """Leave out what both values have in common, and then their ends."""
-    old, new = one.old, one.new
+def _shorten(change: Difference, available_bytes: int) -> Difference:
+    """Shorten a change by dropping what both values have in common, and then truncating them."""
+    old, new = change.old, change.new
     if isinstance(old, list) and isinstance(new, list):
-        old, new = _only_in(one.old, one.new), _only_in(one.new, one.old)
+        old, new = _only_in(change.old, change.new), _only_in(change.new, change.old)
     elif isinstance(old, str) and isinstance(new, str) and old[:1] == new[:1]:
-        same = sum(1 for _ in takewhile(bool, map(eq, old, new)))
-        old, new = _MORE + old[same:], _MORE + new[same:]
-    room -= _size(Difference(one.field, 0, 0))
-    old = _beginning(old, max(room // 2, room - _size(new)))
-    return Difference(one.field, old, _beginning(new, room - _size(old)))
+        prefix_length = len(commonprefix([old, new]))  # noqa: RUF071 - these are texts, not paths
+        old, new = _ELLIPSIS + old[prefix_length:], _ELLIPSIS + new[prefix_length:]
+    available_bytes -= _json_size(Difference(change.field, 0, 0))
+    old = _truncate(old, max(available_bytes // 2, available_bytes - _json_size(new)))
+    return Difference(change.field, old, _truncate(new, available_bytes - _json_size(old)))
 
 
 def _only_in(entries: list[Any], others: list[Any]) -> list[Any]:
     known = set(map(msgspec.json.encode, others))
     own = [entry for entry in entries if msgspec.json.encode(entry) not in known]
-    return own if len(own) == len(entries) else [*own, _MORE]
+    return own if len(own) == len(entries) else [*own, _ELLIPSIS]
 
 
-def _beginning(value: Any, room: int) -> Any:
-    """Return about as much of a text or a list as fits into so many bytes."""
+def _truncate(value: Any, available_bytes: int) -> Any:
+    """Return roughly as much of a text or a list as fits into the available bytes as JSON."""
     if not isinstance(value, (str, list)):
         return value
     whole: Any = value
     short, length = whole, len(whole)
-    while length and _size(short) > room:
-        length = max(min(length - 1, length * room // _size(short)), 0)
-        short = whole[:length] + (_MORE if isinstance(whole, str) else [_MORE])
+    while length and _json_size(short) > available_bytes:
+        length = max(min(length - 1, length * available_bytes // _json_size(short)), 0)
+        short = whole[:length] + (_ELLIPSIS if isinstance(whole, str) else [_ELLIPSIS])
     return short

@@ -1,4 +1,6 @@
-"""Documents: records that users write, their errors, and how two of them differ."""
+"""`Document`, the base class of the records that users write as JSON, such as jobs and calendars.
+
+A document is a msgspec struct, which is fast to store and load. Input from users is validated by pydantic."""
 
 from __future__ import annotations
 
@@ -17,11 +19,10 @@ from dkronpy.core.values.scalars import as_choice, as_list, as_number, as_switch
 
 # ---- Turns pydantic's errors into messages for users.
 
-_LONGEST: Final = 64
-"""How many characters of an unknown key are shown."""
+_MAX_KEY_CHARS: Final = 64
 
 
-def _bound(context: Mapping[str, Any], key: str) -> str:
+def _format_bound(context: Mapping[str, Any], key: str) -> str:
     return f"{context[key]:g}" if isinstance(context[key], float) else str(context[key])
 
 
@@ -34,40 +35,40 @@ _MESSAGES: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "finite_number": lambda _: "must be a finite number",
     "tuple_type": lambda _: "must be a list",
     "dict_type": lambda _: "must be an object, such as {name: value}",
-    "greater_than_equal": lambda context: f"must be at least {_bound(context, 'ge')}",
-    "less_than_equal": lambda context: f"must be at most {_bound(context, 'le')}",
+    "greater_than_equal": lambda context: f"must be at least {_format_bound(context, 'ge')}",
+    "less_than_equal": lambda context: f"must be at most {_format_bound(context, 'le')}",
     "string_too_long": lambda context: f"is too long: at most {context['max_length']} characters",
     "string_too_short": lambda _: "is empty",
     "too_long": lambda context: f"has too many entries: at most {context['max_length']}",
     "enum": lambda context: f"must be one of {context['expected']}",
     "value_error": lambda context: str(context["error"]),
 }
-_SHOWS_VALUE: Final = frozenset({"bool_type", "int_type", "float_type"})
-"""Fields of these types hold no secrets."""
-_NULL_TEXT: Final = "must be a string, not null"
-_SHOWS_KIND: Final = frozenset({"string_type", "bool_type", "int_type", "float_type", "tuple_type", "dict_type"})
+_ERRORS_WITH_VALUE: Final = frozenset({"bool_type", "int_type", "float_type"})
+"""The errors whose messages may quote the input, because fields of these types hold no secrets."""
+_NULL_STRING_MESSAGE: Final = "must be a string, not null"
+_ERRORS_WITH_TYPE: Final = frozenset({"string_type", "bool_type", "int_type", "float_type", "tuple_type", "dict_type"})
 
 
 def field_errors(error: ValidationError) -> list[tuple[str, str]]:
     """Return pydantic's errors as (field, message), as `SpecError` holds them."""
-    return [(_field(problem), _message(problem)) for problem in error.errors(include_url=False)]
+    return [(_field_path(problem), _format_error(problem)) for problem in error.errors(include_url=False)]
 
 
-def _field(found: ErrorDetails) -> str:
-    parts = [str(part)[:_LONGEST] for part in found["loc"] if part != "[key]"]
+def _field_path(problem: ErrorDetails) -> str:
+    parts = [str(part)[:_MAX_KEY_CHARS] for part in problem["loc"] if part != "[key]"]
     return ".".join(parts)
 
 
-def _message(found: ErrorDetails) -> str:
-    words = _MESSAGES.get(found["type"])
-    text = words(found.get("ctx", {})) if words else found["msg"]
-    if found["loc"][-1:] == ("[key]",):
+def _format_error(problem: ErrorDetails) -> str:
+    template = _MESSAGES.get(problem["type"])
+    text = template(problem.get("ctx", {})) if template else problem["msg"]
+    if problem["loc"][-1:] == ("[key]",):
         text = f"the key {text}"
-    if found["type"] in _SHOWS_KIND:
-        value = found["input"]
-        shown = as_text(value) if found["type"] in _SHOWS_VALUE else None
+    if problem["type"] in _ERRORS_WITH_TYPE:
+        value = problem["input"]
+        shown = as_text(value) if problem["type"] in _ERRORS_WITH_VALUE else None
         text += f", not {repr(shown[:40]) if isinstance(shown, str) else kind(value)}"
-    return f'{text}: write "" for an empty one, or remove it' if text == _NULL_TEXT else text
+    return f'{text}: write "" for an empty one, or remove it' if text == _NULL_STRING_MESSAGE else text
 
 
 # ---- Records that users write as JSON. One declaration defines the stored record, its checks and its JSON.
@@ -100,41 +101,41 @@ class Document(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def document(self) -> dict[str, Any]:
         """Return the fields that users may write, as they write them. The values are shared: don't change them."""
-        defaults, writers = _form(type(self))
-        shown = {**defaults}
+        defaults, writers = _defaults_and_writers(type(self))
+        document = {**defaults}
         for key in msgspec.to_builtins(self):  # leaves out fields with their defaults, which are most
             if key in writers:
                 name, write = writers[key]
                 value = getattr(self, name)
-                shown[name] = value if write is None else write(value)
-        return shown
+                document[name] = value if write is None else write(value)
+        return document
 
     @classmethod
     def __get_pydantic_core_schema__(cls, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
         """Tell pydantic how to read the record from an object."""
         names = {field.encode_name: field.name for field in written_fields(cls)}
 
-        def prepared(data: Any) -> Any:
+        def prepare_input(data: Any) -> Any:
             data = cls.expanded(data)
             if not isinstance(data, dict):
                 return data
             return {key: value for key, value in cast("dict[Any, Any]", data).items() if value is not None}
 
-        def made(fields: dict[str, Any]) -> Self:
+        def build_record(fields: dict[str, Any]) -> Self:
             record = cls(**{names[key]: value for key, value in fields.items()})
             record.check()
             return record
 
         fields = {
             field.encode_name: core_schema.typed_dict_field(
-                _typed(handler.generate_schema(field.type)), required=field.required
+                _add_coercions(handler.generate_schema(field.type)), required=field.required
             )
             for field in written_fields(cls)
         }
         config = core_schema.CoreConfig(strict=True)
-        given = core_schema.typed_dict_schema(fields, config=config, extra_behavior="ignore")
+        object_schema = core_schema.typed_dict_schema(fields, config=config, extra_behavior="ignore")
         return core_schema.no_info_after_validator_function(
-            made, core_schema.no_info_before_validator_function(prepared, given)
+            build_record, core_schema.no_info_before_validator_function(prepare_input, object_schema)
         )
 
 
@@ -148,12 +149,12 @@ _CONVERTERS: Final[dict[str, Callable[[Any], Any]]] = {
 }
 
 
-def _typed(schema: Any) -> Any:
+def _add_coercions(schema: Any) -> Any:
     """Let a field take values that say the same in another type, such as `"3"` for a number and `Allow` for
     `allow`."""
-    inner = {key: _typed(schema[key]) for key in ("schema", "values_schema") if key in schema}
+    inner = {key: _add_coercions(schema[key]) for key in ("schema", "values_schema") if key in schema}
     if "items_schema" in schema:
-        inner["items_schema"] = [_typed(item) for item in schema["items_schema"]]
+        inner["items_schema"] = [_add_coercions(item) for item in schema["items_schema"]]
     schema = cast("CoreSchema", {**schema, **inner})
     convert = _CONVERTERS.get(schema["type"])
     return schema if convert is None else core_schema.no_info_before_validator_function(convert, schema)
@@ -170,13 +171,13 @@ _Write = Callable[[Any], Any] | None
 
 
 @functools.cache
-def _form(record: type[Document]) -> tuple[dict[str, Any], dict[str, tuple[str, _Write]]]:
-    """Return the fields that users may write with their defaults as users write them, and by its name in JSON, each
-    field's name and how to write its value."""
+def _defaults_and_writers(record: type[Document]) -> tuple[dict[str, Any], dict[str, tuple[str, _Write]]]:
+    """Return two tables of the writable fields: their defaults as JSON values, and for each JSON key the attribute's
+    name and the function that formats its value."""
     defaults: dict[str, Any] = {}
     writers: dict[str, tuple[str, _Write]] = {}
     for field in written_fields(record):
-        write = _writer(field.type)
+        write = _find_writer(field.type)
         writers[field.encode_name] = field.name, write
         default = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
         defaults[field.name] = default if write is None or default is msgspec.NODEFAULT else write(default)
@@ -187,19 +188,19 @@ def _metadata(type: Any) -> tuple[Any, ...]:
     return get_args(type)[1:] if get_origin(type) is Annotated else ()
 
 
-def _writer(type: Any) -> _Write:
+def _find_writer(type: Any) -> _Write:
     """Return the function that turns a stored value of this type into a JSON value; None if it already is one."""
-    for note in reversed(_metadata(type)):
-        if isinstance(note, Shown):
-            return note.write
+    for annotation in reversed(_metadata(type)):
+        if isinstance(annotation, Shown):
+            return annotation.write
     origin: object = get_origin(type)
     if origin is Annotated:
-        return _writer(get_args(type)[0])
+        return _find_writer(get_args(type)[0])
     if origin in (Union, UnionType):
-        (write,) = {_writer(option) for option in get_args(type) if option is not NoneType}
+        (write,) = {_find_writer(option) for option in get_args(type) if option is not NoneType}
         return write and (lambda value: None if value is None else write(value))
     if origin is tuple:
-        write = _writer(get_args(type)[0])
+        write = _find_writer(get_args(type)[0])
         return (lambda values: [write(value) for value in values]) if write else list
     if origin is dict or type is Any:
         return None
@@ -208,7 +209,7 @@ def _writer(type: Any) -> _Write:
     return (lambda value: value.value) if issubclass(type, Enum) else None
 
 
-# ---- Compares two versions of a document, for people who review a change.
+# ---- Compares two versions of a document, for users who review a change.
 
 _MISSING: Final = object()
 
@@ -217,10 +218,12 @@ def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults:
     """Return the fields that differ between two documents as {field, old, new}. Nested fields have dotted names; a
     missing value is null. Without an old document, return the fields that differ from the defaults."""
     base = defaults if old is None else old
-    fields = [field for field, value in new.items() if value is not (was := base.get(field)) and value != was]
+    fields = [
+        field for field, value in new.items() if value is not (old_value := base.get(field)) and value != old_value
+    ]
     fields += [field for field in base if field not in new]
-    before = _flat({field: base.get(field) for field in fields})
-    after = _flat({field: new.get(field) for field in fields})
+    before = _flatten({field: base.get(field) for field in fields})
+    after = _flatten({field: new.get(field) for field in fields})
     return [
         {"field": field, "old": None if old is None else before.get(field), "new": after.get(field)}
         for field in {**after, **before}
@@ -228,5 +231,5 @@ def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults:
     ]
 
 
-def _flat(document: Mapping[str, Any]) -> dict[str, Any]:
+def _flatten(document: Mapping[str, Any]) -> dict[str, Any]:
     return {path: value for path, value in by_path(document) if value is not None}

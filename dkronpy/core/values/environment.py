@@ -1,4 +1,4 @@
-"""Environment variables, and the secrets that they name."""
+"""Parses the environment variables of jobs, and the placeholders by which jobs refer to stored secrets."""
 
 from __future__ import annotations
 
@@ -12,14 +12,13 @@ from dkronpy.core.values.scalars import as_text, kind
 
 # ---- `{{secret: NAME}}` in a text stands for the value of a secret.
 
-_PLACEHOLDER: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
+_PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
 
 OPTIONS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
-"""The options in a job's `executor_config` that may contain placeholders, by executor. Other executors: all."""
+"""The options that may contain placeholders, by executor. For any other executor, all options may."""
 
 
 def placeholder(name: str) -> str:
-    """Return the text that stands for a secret."""
     return f"{{{{secret: {name}}}}}"
 
 
@@ -33,11 +32,11 @@ def as_placeholder(value: Any) -> Any:
 
 def secrets_in(text: str) -> list[str]:
     """Return the names of the secrets that a text needs."""
-    return _PLACEHOLDER.findall(text) if "{{" in text else []
+    return _PLACEHOLDER_PATTERN.findall(text) if "{{" in text else []
 
 
 def without_placeholders(text: str, instead: str = "") -> str:
-    return _PLACEHOLDER.sub(instead, text) if "{{" in text else text
+    return _PLACEHOLDER_PATTERN.sub(instead, text) if "{{" in text else text
 
 
 def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
@@ -49,46 +48,49 @@ def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, 
 
 
 def is_url_with_secrets(url: str) -> bool:
-    """Whether the URL of an `http` job names secrets. Releases up to 0.2.0 store `{{secret:NAME}}` there without asking
-    who may use it, but nothing with a blank. So only the form of `placeholder` counts."""
+    """Return whether the URL of an `http` job names secrets."""
+    # Only the spelling with a space counts. Releases up to 0.2.0 stored `{{secret:NAME}}` in a URL without checking who
+    # may use the secret, but they rejected URLs with spaces.
     return "{{secret: " in url and bool(secrets_in(url))
 
 
 def with_usual_placeholders(text: str) -> str:
-    """Return the text with each placeholder in the form of `placeholder`."""
-    return _PLACEHOLDER.sub(lambda match: placeholder(match[1]), text) if "{{" in text else text
+    """Return the text with every placeholder spelled as `{{secret: NAME}}`."""
+    return _PLACEHOLDER_PATTERN.sub(lambda match: placeholder(match[1]), text) if "{{" in text else text
 
 
 def filled(text: str, secrets: Mapping[str, str]) -> str:
     """Return the text with the secrets' values. Raises KeyError for a secret that is not in `secrets`."""
-    return _PLACEHOLDER.sub(lambda match: secrets[match[1]], text) if "{{" in text else text
+    return _PLACEHOLDER_PATTERN.sub(lambda match: secrets[match[1]], text) if "{{" in text else text
 
 
-# ---- Reads environment variables: the text that nodes read in a job's `env`, and the other forms that people write.
+# ---- Reads environment variables: the text that nodes read in a job's `env`, and the other forms that users write.
 
-_ASSIGNMENT: Final = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_]*)=(.*)", re.DOTALL)
-_NEXT_ASSIGNMENT: Final = re.compile(r",\s*(?=[A-Za-z_][A-Za-z0-9_]*=)")
-_LINE: Final = re.compile(r"\s*[A-Za-z_][A-Za-z0-9_]*=(?!=?\s*$)|\s*[A-Za-z_][A-Za-z0-9_]{0,30}=\s*$")
+_ASSIGNMENT_PATTERN: Final = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_]*)=(.*)", re.DOTALL)
+_SEPARATOR_PATTERN: Final = re.compile(r",\s*(?=[A-Za-z_][A-Za-z0-9_]*=)")
+_ASSIGNMENT_LINE_PATTERN: Final = re.compile(
+    r"\s*[A-Za-z_][A-Za-z0-9_]*=(?!=?\s*$)|\s*[A-Za-z_][A-Za-z0-9_]{0,30}=\s*$"
+)
 """A line that sets a variable. The last line of base64, such as `QQ==`, does not."""
-_FURTHER: Final = re.compile(
+_SUSPICIOUS_TAIL_PATTERN: Final = re.compile(
     r"\s([A-Za-z_][A-Za-z0-9_]{0,30}=(?!=?(?:\s|$))\S*)|^[^=;]*;\s*([A-Z_][A-Z0-9_]{0,30}=.*)|(?:^|\s)(#\s.*)"
 )
-"""Probably another variable, or a comment."""
-_REFERENCE: Final = re.compile(r"\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?")
-_NUMBERS_AS_TEXT: Final = msgspec.json.Decoder(float_hook=str)
-_USUAL: Final = frozenset(("HOME", "HOSTNAME", "LD_LIBRARY_PATH", "PATH", "PWD", "PYTHONPATH", "USER"))
-"""Variables that people extend or refer to."""
+"""A part of a value that was probably meant as another variable or as a comment."""
+_REFERENCE_PATTERN: Final = re.compile(r"\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?")
+_FLOATS_AS_TEXT_DECODER: Final = msgspec.json.Decoder(float_hook=str)
+_COMMON_VARIABLES: Final = frozenset(("HOME", "HOSTNAME", "LD_LIBRARY_PATH", "PATH", "PWD", "PYTHONPATH", "USER"))
+"""Variables that users often refer to, as in `PATH=$PATH:/opt/bin`."""
 
 
 def parse_environment(text: str) -> dict[str, str]:
     """Read `A=1,B=2` or a JSON object, as every release does. Raises ValueError."""
     if text.lstrip().startswith("{"):
-        return _object(text)
+        return _parse_json_object(text)
     env: dict[str, str] = {}
     if "\0" in text:
         raise ValueError("contains a NUL character: remove it")
-    for part in _NEXT_ASSIGNMENT.split(text):
-        match = _ASSIGNMENT.fullmatch(part)
+    for part in _SEPARATOR_PATTERN.split(text):
+        match = _ASSIGNMENT_PATTERN.fullmatch(part)
         if match is None:
             raise ValueError(f"{part[:80]!r} is not NAME=VALUE: write NAME=VALUE,NAME2=VALUE2")
         env[match[1]] = match[2]
@@ -107,7 +109,7 @@ def as_env(value: Any) -> Any:
         return value
     variables: dict[str, Any] = {}
     for item in cast("list[object]", value):
-        for name, text in _entry(item):
+        for name, text in _parse_list_item(item):
             if name in variables:
                 raise ValueError(f"{name[:80]} appears twice: remove one of them")
             variables[name] = as_placeholder(text)
@@ -118,8 +120,8 @@ def environment_text(value: Any) -> str:
     """Return a job's `env` as text that `parse_environment` reads on every node. Raises ValueError."""
     if isinstance(value, str):
         if value.lstrip()[:1] == "{":
-            return _json_with_texts(value)
-        return _on_one_line(value) if "\n" in value or value.rstrip()[-1:] == "," else value
+            return _stringify_json_values(value)
+        return _join_lines(value) if "\n" in value or value.rstrip()[-1:] == "," else value
     variables = as_env(value)
     if not isinstance(variables, dict):
         raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {kind(value)}")
@@ -133,12 +135,12 @@ def environment_text(value: Any) -> str:
     return msgspec.json.encode(env).decode()
 
 
-def _json_with_texts(text: str) -> str:
+def _stringify_json_values(text: str) -> str:
     """Return a JSON object with strings for its numbers and booleans. If it has only strings, return it as it is."""
     try:
         if all(isinstance(value, str) for value in msgspec.json.decode(text).values()):
             return text
-        return environment_text(_NUMBERS_AS_TEXT.decode(text))
+        return environment_text(_FLOATS_AS_TEXT_DECODER.decode(text))
     except (msgspec.DecodeError, RecursionError):
         return text  # `parse_environment` says what is wrong
 
@@ -149,30 +151,31 @@ def env_mistakes(text: str) -> list[str]:
     env = parse_environment(text) if text else {}
     as_object = text.lstrip()[:1] == "{"
     for name, value in env.items():
-        unset = next((match[0] for match in _REFERENCE.finditer(value) if match[1] in env or match[1] in _USUAL), "")
-        if unset:
-            mistakes.append(f"{unset} in the value of {name} is not replaced: write its value")
+        matches = _REFERENCE_PATTERN.finditer(value)
+        reference = next((match[0] for match in matches if match[1] in env or match[1] in _COMMON_VARIABLES), "")
+        if reference:
+            mistakes.append(f"{reference} in the value of {name} is not replaced: write its value")
         elif as_object:
             continue
         elif len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
             mistakes.append(f"the quotes are part of the value of {name}: remove them, or write env as an object")
-        elif further := _FURTHER.search(value):
+        elif tail := _SUSPICIOUS_TAIL_PATTERN.search(value):
             mistakes.append(
-                f"{further[further.lastindex or 0][:40]!r} is part of the value of {name}: write env as an object"
+                f"{tail[tail.lastindex or 0][:40]!r} is part of the value of {name}: write env as an object"
             )
     return mistakes
 
 
-def _on_one_line(text: str) -> str:
+def _join_lines(text: str) -> str:
     """Separate variables on lines of their own by commas, and drop a comma at the end. Return any other text, such as a
     value with several lines, as it is."""
     lines = [line.strip().removesuffix(",") for line in text.split("\n") if line.strip() and line.strip()[0] != "#"]
-    return ",".join(lines) if all(map(_LINE.match, lines)) else text
+    return ",".join(lines) if all(map(_ASSIGNMENT_LINE_PATTERN.match, lines)) else text
 
 
-def _entry(item: object) -> Iterator[tuple[str, object]]:
+def _parse_list_item(item: object) -> Iterator[tuple[str, object]]:
     if isinstance(item, str):
-        match = _ASSIGNMENT.fullmatch(item)
+        match = _ASSIGNMENT_PATTERN.fullmatch(item)
         if match is None:
             raise ValueError(f"{item[:80]!r} is not NAME=VALUE: write its value, too")
         yield match[1], match[2]
@@ -188,7 +191,7 @@ def _entry(item: object) -> Iterator[tuple[str, object]]:
         raise ValueError(f"{str(fields.get('name'))[:80]!r} needs a value: write {{name: A, value: 1}}")
 
 
-def _object(text: str) -> dict[str, str]:
+def _parse_json_object(text: str) -> dict[str, str]:
     try:
         env = msgspec.json.decode(text, type=dict[str, str])
     except (msgspec.DecodeError, RecursionError) as error:

@@ -1,4 +1,4 @@
-"""The types of fields that users write, and the function that checks their input."""
+"""The field types from which `Document` classes are built, and `parse_document`, which validates users' input."""
 
 from __future__ import annotations
 
@@ -21,7 +21,16 @@ from dkronpy.core.values.document import Document, Shown, field_errors
 from dkronpy.core.values.environment import as_env
 from dkronpy.core.values.scalars import as_text, kind
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from dkronpy.core.values.units import SECOND, format_duration, format_size, parse_duration, parse_period, parse_size
+from dkronpy.core.values.units import (
+    SECOND,
+    DurationNs,
+    TimeNs,
+    format_duration,
+    format_size,
+    parse_duration,
+    parse_period,
+    parse_size,
+)
 
 MAX_NAME: Final = 64
 MAX_TEXT: Final = 1000
@@ -29,11 +38,10 @@ MAX_TEXT: Final = 1000
 MAX_VALUE: Final = 100_000
 """The most characters in one value of `executor_config`, `processors` or `metadata`."""
 MAX_ENTRIES: Final = 100
-"""The most entries in a map of strings."""
 MAX_WAIT: Final = parse_duration("3650d")
-_PLAIN_NAME: Final = re.compile(r"[a-z0-9_-]{1,64}")
-_GROUP_NAME: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
-_ENV_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
+_ASCII_NAME_PATTERN: Final = re.compile(r"[a-z0-9_-]{1,64}")
+_GROUP_NAME_PATTERN: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")
+_ENV_NAME_PATTERN: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 
 
 class SpecError(Exception):
@@ -48,7 +56,7 @@ class SpecError(Exception):
 def check_name(name: str) -> str:
     """Return the name if it is valid for a job: lower-case letters of any script, digits, `_` and `-`. Raises
     ValueError."""
-    if _PLAIN_NAME.fullmatch(name):
+    if _ASCII_NAME_PATTERN.fullmatch(name):
         return name
     if not name:
         raise ValueError("is empty: a job needs a name")
@@ -61,15 +69,15 @@ def check_name(name: str) -> str:
 
 
 def check_group_name(name: str) -> str:
-    """Return the name if it is valid for a concurrency group. dsari allows the same names. Raises ValueError."""
-    if not _GROUP_NAME.fullmatch(name) or name in (".", ".."):
+    """Return the name if it is valid for a concurrency group, by the dsari scheduler's rules. Raises ValueError."""
+    if not _GROUP_NAME_PATTERN.fullmatch(name) or name in (".", ".."):
         raise ValueError(f"{name[:MAX_NAME]!r} can't name a group: use 1 to 64 letters, digits, spaces and . _ - + : @")
     return name
 
 
 def check_env_name(name: str) -> str:
     """Return the name if it is valid for an environment variable. Raises ValueError."""
-    if not _ENV_NAME.fullmatch(name):
+    if not _ENV_NAME_PATTERN.fullmatch(name):
         raise ValueError(f"{name[:40]!r} must be letters, digits and underscores, and not begin with a digit")
     return name
 
@@ -81,8 +89,8 @@ def check_env_value(value: str) -> str:
     return value
 
 
-def _duration(parse: Callable[[str], int]) -> BeforeValidator:
-    def read(value: Any) -> int:
+def _duration_validator(parse: Callable[[str], DurationNs]) -> BeforeValidator:
+    def read(value: Any) -> DurationNs:
         text = as_text(value)
         if not isinstance(text, str) or isinstance(value, bool):
             raise ValueError(f"must be a duration, such as 30s or 1h30m, not {kind(value)}")
@@ -94,23 +102,23 @@ def _duration(parse: Callable[[str], int]) -> BeforeValidator:
     return BeforeValidator(read)
 
 
-def _whole_seconds(ns: int) -> int:
+def _check_whole_seconds(ns: DurationNs) -> DurationNs:
     if ns % SECOND:
         raise ValueError("must be whole seconds, such as 30m")
     return ns
 
 
-def _time(value: Any) -> int | None:
+def _parse_time_field(value: Any) -> TimeNs | None:
     if not isinstance(value, str):
         raise ValueError(f"must be a time as a string, such as 2026-12-24T18:00:00Z, not {kind(value)}")
     return (parse_rfc3339(value) or None) if value else None
 
 
-def _time_text(ns: int | None) -> str | None:
+def _format_time_field(ns: TimeNs | None) -> str | None:
     return None if ns is None else rfc3339(ns)
 
 
-def _size(value: Any) -> int:
+def _parse_size_field(value: Any) -> int:
     text = as_text(value)
     if not isinstance(text, str) or isinstance(value, bool):
         raise ValueError(f"must be a size, such as 500MB, not {kind(value)}")
@@ -138,25 +146,28 @@ Values = Annotated[dict[Key, Value], Field(max_length=MAX_ENTRIES)]
 Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_ENTRIES), BeforeValidator(as_env)]
 """Environment variables: an object, or a list or text with them."""
 GroupName = Annotated[
-    str, AfterValidator(check_group_name), WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME.pattern}$"})
+    str,
+    AfterValidator(check_group_name),
+    WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME_PATTERN.pattern}$"}),
 ]
-Duration = Annotated[int, _duration(parse_period), Shown(format_duration), WithJsonSchema({"type": "string"})]
-"""Text such as 1h30m, stored in ns."""
-Seconds = Annotated[int, _duration(parse_duration), Shown(format_duration), WithJsonSchema({"type": "string"})]
+_STRING_SCHEMA: Final = WithJsonSchema({"type": "string"})
+Duration = Annotated[DurationNs, _duration_validator(parse_period), Shown(format_duration), _STRING_SCHEMA]
+"""A duration that users write as text with units, such as 1h30m."""
+Seconds = Annotated[DurationNs, _duration_validator(parse_duration), Shown(format_duration), _STRING_SCHEMA]
 """A duration for which a number without a unit means seconds."""
-WholeSeconds = Annotated[Seconds, AfterValidator(_whole_seconds)]
-Size = Annotated[int, BeforeValidator(_size), Shown(format_size), WithJsonSchema({"type": "string"})]
+WholeSeconds = Annotated[Seconds, AfterValidator(_check_whole_seconds)]
+Size = Annotated[int, BeforeValidator(_parse_size_field), Shown(format_size), _STRING_SCHEMA]
 """Text such as 500MB, stored in bytes."""
 Time = Annotated[
-    int | None,
-    BeforeValidator(_time),
-    Shown(_time_text),
+    TimeNs | None,
+    BeforeValidator(_parse_time_field),
+    Shown(_format_time_field),
     WithJsonSchema({"type": "string", "format": "date-time", "nullable": True}),
 ]
 """RFC 3339 text, stored in ns since the epoch. An empty text and Go's zero time mean "not given"."""
 
 CHOICE: Final = Field(strict=False)
-"""Accepts the text of an enumeration's value."""
+"""Annotates an enum field so that it accepts a member's value as text."""
 _T = TypeVar("_T")
 List = Annotated[tuple[_T, ...], Field(strict=False)]
 """A JSON list, stored as a tuple."""
@@ -168,11 +179,11 @@ _S = TypeVar("_S", bound=Document)
 def validated(model: type[_S], data: object) -> _S:
     """Read a record from a decoded JSON object. Raises SpecError with every problem."""
     try:
-        return _reader(model)(data)
+        return _build_validator(model)(data)
     except ValidationError as error:
         raise SpecError(field_errors(error)) from None
 
 
 @functools.cache
-def _reader(model: type[_S]) -> Callable[[object], _S]:
+def _build_validator(model: type[_S]) -> Callable[[object], _S]:
     return TypeAdapter(model).validator.validate_python

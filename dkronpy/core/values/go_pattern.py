@@ -28,8 +28,8 @@ def found(expression: str, text: str) -> bool:
 
 
 def compiled(expression: str) -> Pattern:
-    """Raises PatternError."""
-    import re2  # on first use: few clusters ever send such a query
+    """Compile an expression with RE2. Raises PatternError."""
+    import re2  # Imported late, because few clusters ever need it.
 
     options = re2.Options()
     options.log_errors = False

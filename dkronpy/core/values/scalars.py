@@ -1,4 +1,4 @@
-"""Reads single values as people type them: a field for text takes `1.10` and `true`, one for a number takes `"3"`."""
+"""Coerces values as users type them: a text field accepts `1.10` and `true`, and a number field accepts `"3"`."""
 
 from __future__ import annotations
 
@@ -7,15 +7,17 @@ from typing import Any, Final
 
 import msgspec
 
-_SWITCHES: Final = dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True) | dict.fromkeys(
+_BOOLEAN_WORDS: Final = dict.fromkeys(("true", "yes", "on", "1", "t", "y"), True) | dict.fromkeys(
     ("false", "no", "off", "0", "f", "n"), False
 )
-_WHOLE: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
-_THOUSANDS: Final = re.compile(r"[+-]?[0-9]{1,3}\.000", re.ASCII)
-"""Probably a thousand as many people write it, not 1."""
-_NUMBER: Final = re.compile(r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?", re.ASCII)
+_INTEGER_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,30}", re.ASCII)
+_THOUSANDS_PATTERN: Final = re.compile(r"[+-]?[0-9]{1,3}\.000", re.ASCII)
+"""A number such as `1.000`, which means a thousand in many countries and so must not be read as 1."""
+_NUMBER_PATTERN: Final = re.compile(
+    r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?", re.ASCII
+)
 
-_KINDS: Final[dict[type, str]] = {
+_TYPE_DESCRIPTIONS: Final[dict[type, str]] = {
     str: "a string",
     bool: "a boolean",
     int: "a number",
@@ -28,7 +30,7 @@ _KINDS: Final[dict[type, str]] = {
 
 def kind(value: object) -> str:
     """Describe the type of a decoded JSON value."""
-    return next((words for type, words in _KINDS.items() if isinstance(value, type)), "null")
+    return next((description for type, description in _TYPE_DESCRIPTIONS.items() if isinstance(value, type)), "null")
 
 
 def as_text(value: Any) -> Any:
@@ -49,7 +51,7 @@ def text_of(value: object) -> str | None:
 def as_switch(value: Any) -> Any:
     """Return the boolean for a text or number such as `yes` or 1, and anything else as it is."""
     if isinstance(value, str):
-        return _SWITCHES.get(value.strip().lower(), value)
+        return _BOOLEAN_WORDS.get(value.strip().lower(), value)
     return bool(value) if type(value) is int and value in (0, 1) else value
 
 
@@ -57,21 +59,23 @@ def as_whole(value: Any) -> Any:
     """Return the whole number for a text such as `"3"` or for `3.0`, and anything else as it is."""
     if type(value) is int:
         return value
-    if isinstance(value, float) and value.is_integer() and not _THOUSANDS.fullmatch(str(value)):
+    if isinstance(value, float) and value.is_integer() and not _THOUSANDS_PATTERN.fullmatch(str(value)):
         return int(value)
-    return int(value) if isinstance(value, str) and _WHOLE.fullmatch(value.strip()) else value
+    return int(value) if isinstance(value, str) and _INTEGER_PATTERN.fullmatch(value.strip()) else value
 
 
 def as_number(value: Any) -> Any:
     """Return the number for a text such as `"1.5"`, and anything else as it is."""
-    if isinstance(value, float) or (isinstance(value, str) and _NUMBER.fullmatch(value.strip())):
+    if isinstance(value, float) or (isinstance(value, str) and _NUMBER_PATTERN.fullmatch(value.strip())):
         return float(value)
     return value
 
 
 def as_list(value: Any) -> Any:
     """Return a single text or object as a list of one, an empty text as an empty list, and anything else as it is."""
-    return [value] if value and isinstance(value, (str, dict)) else [] if value == "" else value
+    if value == "":
+        return list[Any]()
+    return [value] if value and isinstance(value, (str, dict)) else value
 
 
 def as_choice(value: Any) -> Any:
@@ -82,11 +86,12 @@ def as_choice(value: Any) -> Any:
 def as_json(value: Any) -> str:
     """Return JSON in which numbers are as written: 1.10 stays 1.10."""
 
-    def number(value: float) -> object:
+    # Floats from users' files are a subclass whose `str` is the original text, so msgspec passes them to this hook.
+    def encode_number(value: float) -> object:
         try:
             msgspec.json.decode(str(value))
-        except msgspec.DecodeError:  # .5 in YAML
+        except msgspec.DecodeError:  # YAML allows numbers that JSON doesn't, such as .5
             return float(value)
         return msgspec.Raw(str(value).encode())
 
-    return msgspec.json.encode(value, enc_hook=number).decode()
+    return msgspec.json.encode(value, enc_hook=encode_number).decode()

@@ -17,21 +17,21 @@ MINUTE: Final[DurationNs] = 60 * SECOND
 HOUR: Final[DurationNs] = 60 * MINUTE
 DAY: Final[DurationNs] = 24 * HOUR
 
-# ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what people write.
+# ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what users write.
 
 _DURATION_UNITS: Final = {
     "ns": 1,
     "us": 1_000,
     "µs": 1_000,  # micro sign
     "μs": 1_000,  # Greek mu; Go reads both
-    "ms": 1_000_000,
-    "s": 1_000_000_000,
-    "m": 60_000_000_000,
-    "h": 3_600_000_000_000,
-    "d": 86_400_000_000_000,
-    "w": 604_800_000_000_000,
+    "ms": MILLISECOND,
+    "s": SECOND,
+    "m": MINUTE,
+    "h": HOUR,
+    "d": DAY,
+    "w": 7 * DAY,
 }
-_NAMES: Final = {
+_UNITS_BY_NAME: Final = {
     name: _DURATION_UNITS[unit]
     for unit, names in {
         "ns": "ns nsec nanosecond nanoseconds",
@@ -46,88 +46,89 @@ _NAMES: Final = {
     for name in names.split()
 }
 """The names of units in lower case. An upper-case M is rejected: it could mean minutes or months."""
-_YEARS: Final = ("y", "yr", "yrs", "year", "years")
-_STEPS: Final = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
-_PART: Final = re.compile(r"([0-9]*)(?:([.,])([0-9]*))?\s*([a-zA-Zµμ]+)(?:[\s,]+(?:and\s+)?(?=[0-9.]))?")
-_BARE: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
-_CLOCK: Final = re.compile(r"([0-9]{1,4}):([0-5][0-9])(?::([0-5][0-9]))?")
-_ISO: Final = re.compile(
+_YEAR_NAMES: Final = ("y", "yr", "yrs", "year", "years")
+_SECONDS_PER_UNIT: Final = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
+_PART_PATTERN: Final = re.compile(r"([0-9]*)(?:([.,])([0-9]*))?\s*([a-zA-Zµμ]+)(?:[\s,]+(?:and\s+)?(?=[0-9.]))?")
+_BARE_NUMBER_PATTERN: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
+_CLOCK_PATTERN: Final = re.compile(r"([0-9]{1,4}):([0-5][0-9])(?::([0-5][0-9]))?")
+_ISO_8601_PATTERN: Final = re.compile(
     r"P(?=.*[0-9])(?:[0-9.]+W)?(?:[0-9.]+D)?(?:T(?:[0-9.]+H)?(?:[0-9.]+M)?(?:[0-9.]+S)?)?", re.IGNORECASE
 )
-_LONGEST_TEXT: Final = 64
-_LONGEST: Final = 2**63 - 1
-_ALLOWED: Final = "write it as 90s, 5m, 1h30m or 2d (units: ns, us, ms, s, m, h, d, w)"
+_MAX_DURATION_CHARS: Final = 64
+_MAX_INT64_NS: Final = 2**63 - 1
+_FORMAT_HINT: Final = "write it as 90s, 5m, 1h30m or 2d (units: ns, us, ms, s, m, h, d, w)"
 
 
 @functools.lru_cache(4096)
-def parse_duration(text: str, *, years: bool = False) -> int:
+def parse_duration(text: str, *, years: bool = False) -> DurationNs:
     """Read a duration: `1h30m`, `1.5h`, `5min`, `1 hour 30 minutes`, `2 weeks`, `PT5M`, `01:30:00`. The parts come in
     any order. A bare number is in seconds. With `years`, `3y` is three times 365 days: don't allow that in a text that
     is stored as it was written, which earlier releases must read.
 
     Returns nanoseconds, 0 … 2^63 - 1; smaller fractions are cut off. Raises ValueError that says what is allowed."""
-    written = text.strip() if len(text) <= _LONGEST_TEXT else ""
-    shown = repr(text if written else text[:_LONGEST_TEXT] + "…" * (len(text) > _LONGEST_TEXT))
+    normalized = text.strip() if len(text) <= _MAX_DURATION_CHARS else ""
+    quoted = repr(text if len(text) <= _MAX_DURATION_CHARS else text[:_MAX_DURATION_CHARS] + "…")
     if text.startswith("-"):
-        raise ValueError(f"{shown} is negative: a duration is 0 or more")
-    if _BARE.fullmatch(written):
-        written += "s"
-    elif clock := _CLOCK.fullmatch(written):
+        raise ValueError(f"{quoted} is negative: a duration is 0 or more")
+    if _BARE_NUMBER_PATTERN.fullmatch(normalized):
+        normalized += "s"
+    elif clock := _CLOCK_PATTERN.fullmatch(normalized):
         first, second, third = clock.groups()
         if third is None:
-            raise ValueError(f"{shown} is ambiguous: write {first}h{second}m or {first}m{second}s")
-        written = f"{first}h{second}m{third}s"
-    elif _ISO.fullmatch(written):
-        written = written[1:].lower().replace("t", "")
+            raise ValueError(f"{quoted} is ambiguous: write {first}h{second}m or {first}m{second}s")
+        normalized = f"{first}h{second}m{third}s"
+    elif _ISO_8601_PATTERN.fullmatch(normalized):
+        normalized = normalized[1:].lower().replace("t", "")
     total = position = 0
-    while position < len(written):
-        part = _PART.match(written, position)
+    while position < len(normalized):
+        part = _PART_PATTERN.match(normalized, position)
+        # The groups are the whole number, the decimal mark, the fraction and the unit. `1,000s` is ambiguous.
         if part is None or not (part[1] or part[3]) or (part[2] == "," and len(part[3]) == 3):
             break
-        unit, fraction = _DURATION_UNITS.get(part[4]) or _NAMES.get(part[4].lower()), part[3] or ""
-        if years and part[4].lower() in _YEARS:
+        unit, fraction = _DURATION_UNITS.get(part[4]) or _UNITS_BY_NAME.get(part[4].lower()), part[3] or ""
+        if years and part[4].lower() in _YEAR_NAMES:
             unit = 365 * DAY
         if unit is None or part[4] == "M":
-            raise ValueError(_unknown_unit(shown, part[4]))
+            raise ValueError(_unknown_unit_message(quoted, part[4]))
         total += int(part[1] or 0) * unit + int(fraction or 0) * unit // 10 ** len(fraction)
         position = part.end()
-    if not written or position < len(written):
-        raise ValueError(f"{shown} is not a duration: {_ALLOWED}")
-    if total > _LONGEST:
-        raise ValueError(f"{shown} is too long: a duration is at most {format_duration(_LONGEST)}")
+    if not normalized or position < len(normalized):
+        raise ValueError(f"{quoted} is not a duration: {_FORMAT_HINT}")
+    if total > _MAX_INT64_NS:
+        raise ValueError(f"{quoted} is too long: a duration is at most {format_duration(_MAX_INT64_NS)}")
     return total
 
 
-def parse_with_unit(text: str, *, years: bool = False) -> int:
+def parse_with_unit(text: str, *, years: bool = False) -> DurationNs:
     """Read a duration like `parse_duration`, but reject numbers without a unit, except 0. Use it for values that
-    people also give in minutes or days."""
+    users also give in minutes or days."""
     bare = text.strip()
-    if _BARE.fullmatch(bare) and bare.strip("0."):
+    if _BARE_NUMBER_PATTERN.fullmatch(bare) and bare.strip("0."):
         raise ValueError(f"{bare[:20]!r} has no unit: write {bare[:20]}s, {bare[:20]}m, {bare[:20]}h or {bare[:20]}d")
-    if _CLOCK.fullmatch(bare):
+    if _CLOCK_PATTERN.fullmatch(bare):
         raise ValueError(f"{bare!r} is a time of day: write a duration with units, such as 1h30m")
     return parse_duration(text, years=years)
 
 
-def parse_period(text: str) -> int:
+def parse_period(text: str) -> DurationNs:
     """Read how long something is kept or valid, or how long ago it was: a duration with units, years among them."""
     return parse_with_unit(text, years=True)
 
 
-def _unknown_unit(shown: str, unit: str) -> str:
+def _unknown_unit_message(quoted: str, unit: str) -> str:
     if unit == "M":
-        return f"{shown} could mean minutes or months: write m for minutes, or days as in 30d"
-    if unit.lower() in ("mo", "month", "months", *_YEARS):
-        return f"{shown} has no fixed length: write days, as in 30d or 365d"
-    return f"{shown} is not a duration: {_ALLOWED}"
+        return f"{quoted} could mean minutes or months: write m for minutes, or days as in 30d"
+    if unit.lower() in ("mo", "month", "months", *_YEAR_NAMES):
+        return f"{quoted} has no fixed length: write days, as in 30d or 365d"
+    return f"{quoted} is not a duration: {_FORMAT_HINT}"
 
 
-def whole_seconds(ns: int) -> str:
+def whole_seconds(ns: DurationNs) -> str:
     """Write a measured duration in whole seconds. A negative one, as after a clock was set back, counts as 0."""
     return format_duration(max(ns, 0) // SECOND * SECOND)
 
 
-def format_duration(ns: int) -> str:
+def format_duration(ns: DurationNs) -> str:
     """Write a duration so that `parse_duration` reads the same number back.
 
     Days, hours and minutes are whole numbers; the rest is one decimal number in its largest fitting unit: ``1d2h``,
@@ -153,25 +154,25 @@ def show_span(seconds: float) -> str:
     if seconds < 10:
         return f"{seconds:.1f}s".replace(".0s", "s")
     rest = round(seconds)
-    shown: list[str] = []
-    for unit, size in _STEPS:
+    parts: list[str] = []
+    for unit, size in _SECONDS_PER_UNIT:
         number, rest = divmod(rest, size)
-        if number or shown:
-            shown.append(f"{number}{unit}" if number else "")
-        if len(shown) == 2 or number >= 10:
+        if number or parts:
+            parts.append(f"{number}{unit}" if number else "")
+        if len(parts) == 2 or number >= 10:
             break
-    return " ".join(filter(None, shown))
+    return " ".join(filter(None, parts))
 
 
 # ---- Sizes as text, such as 512MB.
 
-_SIZE: Final = re.compile(
+_SIZE_PATTERN: Final = re.compile(
     r"\s*([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?\s*",
     re.IGNORECASE | re.ASCII,
 )
 _SIZE_UNITS: Final = {"B": 1, "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
 
-_LARGEST: Final = 1 << 60
+_MAX_SIZE_BYTES: Final = 1 << 60
 """No file or memory reaches this size. It can still be stored in 64 bits."""
 
 
@@ -191,12 +192,12 @@ def parse_bytes(text: str) -> int:
     """Return the size in bytes. `512M`, `512MB` and `512MiB` are the same. A number without a unit is in bytes.
 
     Raises ValueError that says how to write a size."""
-    match = _SIZE.fullmatch(text)
+    match = _SIZE_PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(f"{text[:80]!r} is not a size: write a number with one of B, KB, MB, GB, TB, such as 512MB")
     factor = _SIZE_UNITS[match[2].upper() + "B"]
     size = int(match[1]) * factor if match[1].isdigit() else int(float(match[1].replace(",", ".")) * factor)
-    return min(size, _LARGEST)
+    return min(size, _MAX_SIZE_BYTES)
 
 
 def format_size(size: int) -> str:

@@ -169,7 +169,7 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
     board.spools = {first.name: f"spool-{first.name}"}
     while plan(board, world.now, 57) is not None:
         pass
-    assert len(board.in_flight) == 1
+    assert len(board.runs.in_flight) == 1
     for node in others:
         world._attach(node)
     steps = 0

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, JobStatus, Retry, RetryTarget
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import Execution, Reason, State
+from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
 from dkronpy.core.planner.board import Board
 from dkronpy.core.planner.missing_nodes import MAX_AWAITING
 from dkronpy.core.planner.plan import plan
@@ -236,8 +236,8 @@ def test_runs_go_where_their_executor_is() -> None:
     gone = world.now
     world.advance(5 * SECOND)
     found = outcomes(world, gone, world.now - SECOND)
-    assert {(e.state, e.reason, e.error) for e in found} == {
-        (State.SKIPPED, Reason.NO_TARGET, "no live node with its tags can run docker")
+    assert {(e.state, e.reason, e.obstacle) for e in found} == {
+        (State.SKIPPED, Reason.NO_TARGET, Obstacle(executor="docker", tagged=True))
     }
 
 

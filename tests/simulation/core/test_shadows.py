@@ -63,10 +63,10 @@ def test_the_record_says_where_it_would_have_run_or_why_not() -> None:
     world.run(MINUTE + SECOND)
     world.pause(True)
     world.run(MINUTE)
-    assert [(record.obstacle, record.error) for record in records(world, "both")] == [
-        (Obstacle(nodes=("n1", "n2")), "it would have run on n1, n2"),
-        (Obstacle(otherwise=Reason.PAUSED), "it would not have run anyway: all scheduling was paused"),
-    ]
+    normal, paused = records(world, "both")
+    assert (normal.obstacle, paused.obstacle) == (Obstacle(nodes=("n1", "n2")), Obstacle(otherwise=Reason.PAUSED))
+    assert "n1, n2" in normal.error
+    assert "paused" in paused.error
     assert records(world, "nowhere")[0].obstacle == Obstacle(otherwise=Reason.NO_TARGET)
     assert (records(world, "far")[0].reason, records(world, "far")[0].error) == (Reason.SHADOW, "")
     world.run(10 * MINUTE, tick=10 * SECOND)

@@ -13,7 +13,7 @@ from dkronpy.core.model.job import Catchup, Concurrency, Job
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.planner import dependents, queued, results, starting, triggers
-from dkronpy.core.planner.run import RunQueue
+from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.timing import exclusions, fires
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.units import SECOND
@@ -99,7 +99,7 @@ def swapping(old: Concurrency, new: Concurrency) -> Callable[[Job], Job]:
 
 def places(more: int) -> tuple[object, str, Any]:
     def free(queue: RunQueue, names: Iterable[str]) -> str | None:
-        return next((name for name in names if queue._taken[name] < queue.limits.get(name, 1) + more), None)
+        return next((name for name in names if queue._used_slots[name] < queue.limits.get(name, 1) + more), None)
 
     return RunQueue, "free", free
 
@@ -115,11 +115,11 @@ def setting(**fields: Any) -> Callable[[Job], Job]:
 CHANGES: dict[str, tuple[Topic, tuple[object, str, Any]]] = {
     "hashes": (Topic.FIRE, (fires, "parse", lambda text, zone, job, hash: parse(text, zone, job=f"{job}!"))),
     "spread": (Topic.FIRE, (fires, "draw", drawn)),
-    "calendars": (Topic.OUTCOME, (exclusions, "_readable", lambda *_: ())),
+    "calendars": (Topic.OUTCOME, (exclusions, "_cached_spans", lambda *_: ())),
     "pauses": (Topic.OUTCOME, (Pause, "covers", lambda *_: False)),
     "triggers in a pause": (
         Topic.OUTCOME,
-        (triggers, "_may_not_run", lambda board, *_: Reason.PAUSED if board.paused else None),
+        (triggers, "_skip_reason", lambda board, *_: Reason.PAUSED if board.paused else None),
     ),
     "catch-up": (Topic.OUTCOME, with_job(exclusions, "lateness", 0, setting(catchup=Catchup(HOUR)))),
     "overlap allowed": (
@@ -132,11 +132,11 @@ CHANGES: dict[str, tuple[Topic, tuple[object, str, Any]]] = {
     ),
     "a longer queue": (
         Topic.OUTCOME,
-        with_job(starting, "_may_not_queue", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
+        with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
     ),
     "a shorter queue": (
         Topic.OUTCOME,
-        with_job(starting, "_may_not_queue", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
+        with_job(starting, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
     ),
     "one more place": (Topic.OUTCOME, places(1)),
     "one place less": (Topic.QUEUE, places(-1)),
@@ -147,8 +147,8 @@ CHANGES: dict[str, tuple[Topic, tuple[object, str, Any]]] = {
         Topic.RETRY,
         with_job(results, "retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
     ),
-    "dependents of failures": (Topic.DEPENDENT, (dependents, "_must_learn", lambda *_: True)),
-    "no dependents": (Topic.DEPENDENT, (dependents, "_must_learn", lambda *_: False)),
+    "dependents of failures": (Topic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: True)),
+    "no dependents": (Topic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: False)),
     "any parent": (Topic.DEPENDENT, (Dependency, "alone", True)),
 }
 

@@ -8,15 +8,15 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.values.differences import Difference
+from dkronpy.core.values.units import TimeNs
 
 MAX_DETAIL: Final = 200
-"""Characters kept of an act's detail."""
 OF_JOBS: Final = frozenset({"job", "run", "backfill", "link", "ping", "silence"})
-"""The kinds of objects that have the name of a job."""
-_OF_THE_WRITE: Final = frozenset(
+"""The values of `ObjectKind` for which an event's `name` is the name of a job."""
+_SERVER_SET_FIELDS: Final = frozenset(
     {"since", "created", "by", "removed_from", "holiday_days", "sealed", "empty_concurrency", "handover"}
 )
-"""Fields that only servers set, so that they say nothing about what was changed."""
+"""These fields say nothing about what a user has changed."""
 
 
 class Action(StrEnum):
@@ -26,7 +26,7 @@ class Action(StrEnum):
     DISABLED = "disabled"
     DELETED = "deleted"
     RESTORED = "restored"
-    """Written from a backup."""
+    """The object was restored from a backup."""
     RAN = "ran"
     ENDED = "ended"
     """A run was killed or cancelled, or a backfill was cancelled."""
@@ -37,50 +37,49 @@ class Action(StrEnum):
     DRAINED = "drained"
     UNDRAINED = "undrained"
     USED = "used"
-    """A link has started a run."""
+    """A signed link was used to start a run."""
     TESTED = "tested"
     """A message was sent to try out a channel."""
     ACKNOWLEDGED = "acknowledged"
-    """Somebody has taken a failure."""
+    """A user has acknowledged a failure."""
     READ = "read"
     """A secret was handed out."""
     REPORTED = "reported"
-    """A host has reported a run elsewhere."""
+    """A host has reported a run that another scheduler started."""
     IMPORTED = "imported"
     """Finished runs of another system were added."""
     SWITCHED = "switched"
-    """A job was taken from its old scheduler or given back, or that was requested or called off."""
+    """A job was cut over from another scheduler or rolled back, or that was requested or cancelled."""
     LEFT = "left"
     """A node was told to leave the cluster."""
     DRILLED = "drilled"
-    """The leader was told to have itself killed or frozen."""
+    """A failover drill asked for the leader to be killed or frozen."""
     SIGNED_IN = "signed-in"
     SIGNED_OUT = "signed-out"
     REFUSED = "refused"
-    """Somebody lacked the right. The detail says what was tried."""
+    """The caller lacked a permission. The event's detail says what was tried."""
 
 
 class ObjectKind(StrEnum):
-    """What an act is about. Runs, links, pings and backfills have the name of their job."""
+    """The kind of object that an audit event is about."""
 
     JOB = "job"
     RUN = "run"
     BACKFILL = "backfill"
     LINK = "link"
     PING = "ping"
-    """The URL at which a job's runs elsewhere are reported."""
+    """The URL at which hosts report a job's external runs."""
     CALENDAR = "calendar"
     GROUP = "group"
     CHANNEL = "channel"
     SILENCE = "silence"
-    """It has the name of its job if it names exactly one, and otherwise none."""
+    """The event has a job's name if the silence covers exactly one job, and otherwise no name."""
     NODE = "node"
     SCHEDULING = "scheduling"
-    """Of the whole cluster. It has no name."""
+    """The cluster-wide pause. Events of this kind and the next two have no name."""
     SETTINGS = "settings"
-    """Those of the whole cluster. They have no name."""
     KEYRING = "keyring"
-    """The keys of the cluster. They have no name."""
+    """The cluster's encryption keys."""
     ROLE = "role"
     TOKEN = "token"
     SESSION = "session"
@@ -90,28 +89,28 @@ class ObjectKind(StrEnum):
 
 
 class AuditEntry(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Something that a person, a program or a node did. `at` in ns.
+    """Something that a user, a program or a node did.
 
     `action` and `kind` are plain text, so that servers can read what later versions record."""
 
-    at: int
+    at: TimeNs
     by: str
     action: str
     kind: str
     name: str = ""
     run: str = ""
-    """The group of the run that was started, or the id of the execution that was ended."""
+    """The id of the run that was started, or the id of the execution that was ended."""
     detail: str = ""
     """A few words: the fields that changed, the reason of a pause, the description of a trigger."""
     origin: str = msgspec.field(default="", name="from")
     """The address that the request came from. Empty if a node did it by itself."""
     count: int = 1
-    """How often it was done in a row."""
+    """The number of times that the action was repeated in a row."""
     changes: tuple[Difference, ...] = ()
-    """The old and new values. Those of jobs are not stored here, but in the edit that `version` names."""
+    """The old and new values. For a job, they are stored in the `Edit` that `version` names instead."""
     cut: bool = False
     """Whether values were shortened or left out."""
-    version: int = 0
+    version: TimeNs = 0
     """The `since` of the job's edit."""
 
     @property
@@ -123,5 +122,5 @@ def changed_fields(old: msgspec.Struct | None, new: msgspec.Struct | None) -> tu
     """Return the names of the fields that users have changed; none for a new or a deleted object."""
     if old is None or new is None:
         return ()
-    names = (name for name in new.__struct_fields__ if name not in _OF_THE_WRITE)
+    names = (name for name in new.__struct_fields__ if name not in _SERVER_SET_FIELDS)
     return tuple(name for name in names if getattr(old, name) != getattr(new, name))

@@ -1,1 +1,1 @@
-"""The members of the cluster, their limits, and what they and the leader tell each other."""
+"""The members of the cluster, their limits, and the messages between them and the leader."""

@@ -1,5 +1,6 @@
-"""What a node's settings let run there. The node checks its orders by these rules, and the servers choose nodes by
-them."""
+"""The limits that the settings `allow-su`, `allow-executors` and `allow-commands` put on the jobs of a node.
+
+The node enforces them before it starts a job, and the servers use the same rules to choose nodes."""
 
 from __future__ import annotations
 
@@ -14,45 +15,45 @@ import msgspec
 
 from dkronpy.core.options.executors import BUILT_IN
 from dkronpy.core.options.options import ConfigError
-from dkronpy.core.options.shell import SHELL, parse_shell
+from dkronpy.core.options.shell import SH, SHELL, parse_shell
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.
 
-_THROUGH_SHELL: Final = ("/bin/sh", "-c")
-"""How a command line begins that runs through a shell."""
-_VARIABLE: Final = re.compile(r"([A-Za-z_]\w*)=(\S*)(?:\s+|$)", re.ASCII)
-_PLAIN: Final = re.compile(r"[\w./][\w+./-]*( +[\w@%+=:,./-]+)*", re.ASCII)
+_VARIABLE_PATTERN: Final = re.compile(r"([A-Za-z_]\w*)=(\S*)(?:\s+|$)", re.ASCII)
+_PLAIN_LINE_PATTERN: Final = re.compile(r"[\w./][\w+./-]*( +[\w@%+=:,./-]+)*", re.ASCII)
 """A line that a shell only splits at its blanks."""
 
 
 class AllowedCommand(NamedTuple):
-    """`variables` has the patterns for their values. `lines` are the texts that also fit as they are, for a shell."""
+    """One entry. `variables` maps each allowed variable to a pattern for its value, `words` are the patterns for the
+    program and its arguments, and `shell_lines` are the exact texts that may be passed to `sh -c`."""
 
     variables: Mapping[str, str]
     words: Sequence[str]
     lines: Sequence[str]
 
     def fits(self, argv: Sequence[str]) -> bool:
-        """Whether the entry allows this command. A line for a shell must be exactly the same, unless it only has plain
-        words, because patterns can't tell what a shell does with others."""
-        if _fit(argv, self.words):
+        """Return whether the entry allows this command. A shell line with special characters must match exactly,
+        because a pattern can't predict what the shell does with them."""
+        if _words_match(argv, self.words):
             return True
-        if tuple(argv[:2]) != _THROUGH_SHELL:
+        if tuple(argv[:2]) != SH:
             return False
         line = argv[2]
-        return line in self.lines or (_PLAIN.fullmatch(line) is not None and _fit(line.split(), self.words))
+        is_plain = _PLAIN_LINE_PATTERN.fullmatch(line) is not None
+        return line in self.lines or (is_plain and _words_match(line.split(), self.words))
 
     def lets_set(self, name: str, value: str) -> bool:
-        """Whether a job with this command may set a variable to this value."""
+        """Return whether a job with this command may set a variable to this value."""
         return name in self.variables and fnmatchcase(value, self.variables[name])
 
 
 @cache
 def parse_command(text: str) -> AllowedCommand:
-    """Read an entry. Raises ValueError."""
+    """Parse an entry of `allow-commands`. Raises ValueError."""
     variables: dict[str, str] = {}
     rest = text.strip()
-    while match := _VARIABLE.match(rest):
+    while match := _VARIABLE_PATTERN.match(rest):
         variables[match[1]] = match[2]
         rest = rest[match.end() :]
     try:
@@ -64,36 +65,37 @@ def parse_command(text: str) -> AllowedCommand:
     return AllowedCommand(variables, words, (rest, text.strip()))
 
 
-def _fit(words: Sequence[str], patterns: Sequence[str]) -> bool:
-    """Whether each word fits its pattern. A `*` at the end stands for any further words."""
+def _words_match(words: Sequence[str], patterns: Sequence[str]) -> bool:
+    """Return whether each word matches its pattern. A final `*` matches any further words."""
     if len(patterns) > 1 and patterns[-1] == "*":
         patterns = patterns[:-1]
         words = words[: len(patterns)]
     return (
         len(words) == len(patterns)
-        and _is_program(words[0], patterns[0])
+        and _program_matches(words[0], patterns[0])
         and all(map(fnmatchcase, words[1:], patterns[1:]))
     )
 
 
-def _is_program(path: str, pattern: str) -> bool:
-    """Whether a path fits a pattern whose `*` does not lead into other directories."""
-    parts, wanted = path.split("/"), pattern.split("/")
-    return len(parts) == len(wanted) and all(
+def _program_matches(path: str, pattern: str) -> bool:
+    """Return whether a path matches a pattern. A wildcard never matches `/` or `..`, so it can't leave its
+    directory."""
+    parts, globs = path.split("/"), pattern.split("/")
+    return len(parts) == len(globs) and all(
         part == glob or (part not in ("", ".", "..") and fnmatchcase(part, glob))
-        for part, glob in zip(parts, wanted, strict=True)
+        for part, glob in zip(parts, globs, strict=True)
     )
 
 
-# ---- The limits of a node. Each `refusal` says why they forbid something, and is "" if they don't.
+# ---- The limits of a node. Each `refusal` method returns why they forbid something, or "" if they allow it.
 
 MAX_ANNOUNCED: Final = 30_000
-"""The most bytes of the limits that a node tells the leader. They must fit into one of its steps."""
+"""The leader stores the limits that a node announces, so they must fit into one commit."""
 _COMMAND_OPTIONS: Final = ("command", "shell", "append_run")
 
 
 class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What `allow-su`, `allow-executors` and `allow-commands` let run on a node. None: everything; empty: nothing."""
+    """The users, executors and commands that a node allows. None allows everything, and an empty tuple nothing."""
 
     users: tuple[str, ...] | None = None
     executors: tuple[str, ...] | None = None
@@ -108,18 +110,19 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def options(self) -> Sequence[str]:
         """The options of a job that `refusal` reads."""
-        return (*(() if self.users is None else ("su",)), *(() if self.commands is None else _COMMAND_OPTIONS))
+        options = () if self.users is None else ("su",)
+        return options if self.commands is None else (*options, *_COMMAND_OPTIONS)
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
-        """Return the refusal that every run of a job would get. Only the node can tell what depends on its user
-        database or on the run: users' numbers, groups, variables, and arguments that `append_run` adds."""
+        """Return why the node would refuse every run of a job. This leaves out what only the node can check: numeric
+        user ids, groups, variables, and the arguments that the option `append_run` adds."""
         if executor != SHELL.name:
             return self.executor_refusal(executor) if executor else ""
         return self.executor_refusal(executor) or self._su_refusal(config.get("su", "")) or self._line_refusal(config)
 
     def executor_refusal(self, executor: str) -> str:
-        """Executors of packages run as the agent's user, and what they do can't be checked. So limits on users or
-        commands forbid them, too, unless they are allowed by name."""
+        """Return why the executor is forbidden. Plug-in executors run as the agent's user and can't be inspected, so
+        any limit on users or commands forbids them unless `allow-executors` names them."""
         if self.executors is not None:
             return "" if executor in self.executors else f"allow-executors does not have {executor}"
         if executor in BUILT_IN or (self.users is None and self.commands is None):
@@ -127,10 +130,10 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return f"allow-su or allow-commands restrict it, so allow-executors must name {executor}"
 
     def user_refusal(self, name: str, *, own: bool) -> str:
-        """`own` says whether that is the agent's user."""
-        if self.users is None or (any(fnmatchcase(name, pattern) for pattern in self.users) if self.users else own):
+        if self.users is None:
             return ""
-        return f"allow-su does not let jobs run as {name}"
+        allowed = any(fnmatchcase(name, pattern) for pattern in self.users) if self.users else own
+        return "" if allowed else f"allow-su does not let jobs run as {name}"
 
     def command_refusal(self, argv: Sequence[str]) -> str:
         return "" if self.commands is None or self.entries_for(argv) else "allow-commands does not have this command"
@@ -153,12 +156,12 @@ class Limits(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         try:
             parsed = parse_shell({option: config[option] for option in _COMMAND_OPTIONS if option in config})
         except ConfigError:
-            return ""  # the node says what is wrong
+            return ""  # The node reports the invalid option when the job runs.
         return "" if parsed.append_run else self.command_refusal(parsed.argv)
 
     def announced(self) -> Limits:
-        """Return what the leader hears. A list that is too long is left out as a whole: a part of it would forbid
-        what the rest allows."""
+        """Return the limits to send to the leader. A list that is too long is left out entirely, because a truncated
+        list would forbid what the missing entries allow."""
         limits = self
         for setting in ("commands", "users", "executors"):
             if len(msgspec.json.encode(limits)) > MAX_ANNOUNCED:

@@ -11,15 +11,13 @@ import msgspec
 from dkronpy.core.model.nodes.limits import Limits
 from dkronpy.core.options.executors import BUILT_IN
 
-# ---- Members of the cluster.
-
 EXECUTORS: Final = "dkron_executors"
-"""The tag with the names of the executors that a node can run, separated by commas. Those that every node has are not
-among them. One with a leading `-` could run there until lately, and may come back: Docker restarts, for example."""
+"""The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
+an executor that worked until recently and may come back, for example while Docker restarts."""
 
 
 class MemberStatus(IntEnum):
-    """Serf's member states, with serf's numbers."""
+    """The member states of Serf, the gossip protocol that Dkron uses, with Serf's numbers."""
 
     NONE = 0
     ALIVE = 1
@@ -43,7 +41,7 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     delegate_max: int = 5
     delegate_cur: int = 4
     limits: Limits | None = None
-    """What the node lets run, if it has limits. Gossip doesn't know them: `with_limits` adds them."""
+    """The node's limits, if it has any. Gossip doesn't carry them, so `with_limits` adds them."""
 
     @property
     def alive(self) -> bool:
@@ -55,11 +53,11 @@ class Member(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def executors(self) -> Sequence[str]:
-        """The executors that the node announces: those that it can run now, but other nodes may lack."""
-        return [name for name in self._announced if name[:1] != "-"]
+        """The executors that the node can run now, except the ones that every node has."""
+        return [name for name in self._announced_executors if name[:1] != "-"]
 
     def can_run(self, executor: str) -> bool:
-        """Whether the node can run jobs with this executor now."""
+        """Return whether the node can run jobs with this executor now."""
         if self.limits is not None and self.limits.executor_refusal(executor):
             return False
         return executor in BUILT_IN or executor in self.executors
@@ -69,16 +67,15 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return "" if self.limits is None else self.limits.refusal(executor, config)
 
     def has_lost(self, executor: str) -> bool:
-        """Whether the node could run jobs with this executor until lately."""
-        return f"-{executor}" in self._announced
+        """Return whether the node could run this executor until recently."""
+        return f"-{executor}" in self._announced_executors
 
     @property
-    def _announced(self) -> Sequence[str]:
+    def _announced_executors(self) -> Sequence[str]:
         announced = self.tags.get(EXECUTORS)
         return announced.split(",") if announced else ()
 
     def with_status(self, status: MemberStatus) -> Member:
-        """Return the member with another status."""
         return msgspec.structs.replace(self, status=status)
 
 
@@ -86,17 +83,19 @@ def with_limits(members: Sequence[Member], limits: Mapping[str, Limits]) -> Sequ
     """Return the members with their limits, which are given by name."""
     if not limits:
         return members
-    return [msgspec.structs.replace(one, limits=limits[one.name]) if one.name in limits else one for one in members]
+    return [
+        msgspec.structs.replace(node, limits=limits[node.name]) if node.name in limits else node for node in members
+    ]
 
 
 class PeerState(StrEnum):
     """The role of a server in the election."""
 
     LEADER = "leader"
-    """It won the election. The epoch in the store decides who leads."""
+    """The server won the election. It only leads once it has also claimed the epoch in the store."""
     FOLLOWER = "follower"
     UNREACHABLE = "unreachable"
-    """The server that answers the request receives no election messages from it."""
+    """The server that answers the API request receives no election messages from this peer."""
 
 
 class Peer(msgspec.Struct, frozen=True, gc=False):
@@ -124,13 +123,13 @@ def split_count(value: str) -> tuple[str, int | None]:
 
 
 def selects_none(tag: str) -> bool:
-    """Whether a job tag has the count 0. As in Dkron, the job then runs nowhere."""
+    """Return whether a job tag has the count 0. As in Dkron, the job then runs nowhere."""
     _, colon, digits = tag.rpartition(":")
     return bool(colon and digits) and not digits.strip("0")
 
 
 def value_of(tag: str) -> str:
-    """Return the value without its count. An invalid count belongs to the value."""
+    """Return a job tag's value without the count. Text that is not a valid count stays part of the value."""
     try:
         return split_count(tag)[0]
     except ValueError:

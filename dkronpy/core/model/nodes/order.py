@@ -1,4 +1,7 @@
-"""What the leader and a node tell each other: orders, results, and the messages of a session."""
+"""The messages between the leader, the nodes and their runners (the processes that start jobs).
+
+A dispatch tells a node to start one execution. The spool is the directory in which a node keeps results and output
+until the leader has stored them. The messages are encoded as arrays, so new fields go at the end."""
 
 from __future__ import annotations
 
@@ -12,16 +15,16 @@ from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import State, Usage
 from dkronpy.core.options.options import Description
 from dkronpy.core.values.environment import options_with_secrets, secrets_in
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
-# ---- Orders to nodes, and what nodes report about them. Shared by the leader, the nodes and their runners.
+# ---- Dispatches, and what nodes report about them.
 
 Key: TypeAlias = tuple[str, int, int, str]
 """An execution's key: (job, group, attempt, node)."""
 
 
 class Order(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_like=True):
-    """Start one execution. `config` is the job's `executor_config`.
+    """The instruction to start one execution. `config` is the job's `executor_config`.
 
     The process gets the node's environment, then `env`, then the variables in `config`, then `overrides`, which come
     with the trigger. Later ones win."""
@@ -37,7 +40,7 @@ class Order(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_lik
     processed: bool = False
     """Whether processors or the history need the whole output."""
     secrets: dict[str, str] = {}
-    """The values of the secrets that `config` and `overrides` name, by name. Others are only masked in the output."""
+    """Secret values by name. A secret that `config` and `overrides` don't name is only masked in the output."""
 
     @property
     def key(self) -> Key:
@@ -51,10 +54,10 @@ class Order(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_lik
 
 
 class Started(msgspec.Struct, frozen=True, gc=False, tag="started", array_like=True):
-    """The execution started `at` this time (ns). `pid` is 0 if it has no process."""
+    """The execution started `at` this time. `pid` is 0 if it has no process."""
 
     key: Key
-    at: int
+    at: TimeNs
     pid: int = 0
 
 
@@ -73,8 +76,8 @@ class Ended(msgspec.Struct, frozen=True, gc=False, tag="ended", array_like=True)
 
     key: Key
     state: State
-    started: int | None
-    finished: int
+    started: TimeNs | None
+    finished: TimeNs
     exit_code: int | None = None
     error: str = ""
     size: int = 0
@@ -85,17 +88,17 @@ class Ended(msgspec.Struct, frozen=True, gc=False, tag="ended", array_like=True)
     """The data the job returned in addition to its output, as JSON. Empty if there is none."""
     usage: Usage | None = None
     refused: bool = False
-    """Whether the node's settings forbid it, so that another attempt there would fail, too."""
+    """Whether the node's settings forbid the execution, so that another attempt there would fail, too."""
     cause: str = ""
-    """Why it failed, if its output names something that other jobs need, too: `db9 can't be reached`."""
+    """A cause of the failure that other jobs may share, such as `db9 can't be reached`."""
     marks: bytes = b""
     """When the lines of the output were written, as encoded `OutputMarks`. Empty if that is unknown."""
     unable: bool = False
-    """Whether a fault of the node, such as a full disk, has kept it from starting."""
+    """Whether a fault of the node, such as a full disk, has kept the execution from starting."""
 
     @property
     def declined(self) -> bool:
-        """Whether it certainly never started, for a reason that other nodes may not have."""
+        """Whether the execution certainly never started, for a reason that other nodes may not have."""
         return self.refused or self.unable
 
 
@@ -103,39 +106,39 @@ class ExecutionStatus(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """An execution in the spool that has not been acknowledged. `ended` is None while it runs."""
 
     key: Key
-    started: int | None
+    started: TimeNs | None
     size: int
     ended: Ended | None = None
     ends_with_agent: bool = False
-    """Whether it is terminated when the agent stops."""
+    """Whether the execution is terminated when the agent stops."""
 
 
 # ---- The messages of a session between the leader and a node.
 #
-# The leader opens a session with `Attach`, and the node answers with its `Inventory`. An order is only valid in the
-# session in which it was sent, and for the spool that it names. The node starts orders only while it holds a start
-# lease, which it keeps requesting. So an unconfirmed order can no longer start once the node has been out of contact
+# The leader opens a session with `Attach`, and the node answers with its `Inventory`. A dispatch is only valid in the
+# session in which it was sent, and for the spool that it names. The node starts executions only while it holds a start
+# lease, which it keeps requesting. So an unconfirmed dispatch can no longer start once the node has been out of contact
 # for longer than the lease, or once another session has begun.
 
 START_LEASE = 3 * SECOND
-"""How long (ns) a start lease lasts, counted from the node's request on the node's monotonic clock. So if the network
+"""How long a start lease lasts, counted from the node's request on the node's monotonic clock. So if the network
 or a hanging node delays a lease for too long, it has already expired when the node reads it."""
 
 
 class Attach(msgspec.Struct, frozen=True, tag="attach", array_like=True):
-    """Open a session. A node that has seen a higher epoch answers `Stale`."""
+    """Open a session. A node that has seen a higher epoch answers `AttachRejected`."""
 
     session: str
     epoch: int
     leader: str
     store: StoreId | None = None
-    """The leader's store. None for an outside store, and up to 0.3.0."""
+    """The id of the leader's embedded store. It is None for an external store, and from leaders up to 0.3.0."""
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, tag="renew", array_like=True):
     """Grant the start lease that the node requested `at` this time."""
 
-    at: int
+    at: TimeNs
 
 
 class Orders(msgspec.Struct, frozen=True, tag="orders", array_like=True):
@@ -166,9 +169,9 @@ class OutputStored(msgspec.Struct, frozen=True, tag="stored", array_like=True):
 
 
 class LeaseRequest(msgspec.Struct, frozen=True, tag="ask", array_like=True):
-    """Request a start lease. `at` is the time (ns) on the node's monotonic clock."""
+    """Request a start lease. `at` is the time on the node's monotonic clock."""
 
-    at: int
+    at: TimeNs
 
 
 class Stale(msgspec.Struct, frozen=True, tag="stale", array_like=True):
@@ -176,32 +179,32 @@ class Stale(msgspec.Struct, frozen=True, tag="stale", array_like=True):
 
     epoch: int
     refusal: str = ""
-    """Why the node obeys no leader of that store, whatever its epoch."""
+    """If set, the reason why the node rejects every leader of the store in `Attach`, whatever its epoch."""
 
 
 class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
-    """Accept an `Attach`: the node's spool, and the executions in it that have not been acknowledged. Their results
-    come right before it, as `Ended`. Nodes before 0.2.0 include them."""
+    """Accept an `Attach`, and list the unacknowledged executions in the node's spool. Their results precede this
+    message as `ExecutionEnded`, except that nodes before 0.2.0 embed them in `executions`."""
 
     spool: str
     executions: tuple[ExecutionStatus, ...]
     takes_secrets: bool = False
     """Whether the node can give secrets to executions. Before 0.2.0 it can't."""
     executors: tuple[Description, ...] = ()
-    """The executors of packages that are installed there."""
+    """The plug-in executors that are installed on the node."""
     takes_questions: bool = False
-    """Whether the node can read a `QuestionPart`. Up to 0.2.0 it can't."""
+    """Whether the node can read a `MigrationRequestPart`. Up to 0.2.0 it can't."""
     fault: str = ""
-    """Why the node has no runner; empty if it has one. It starts nothing in this session, and ends it once it has."""
+    """Why the node has no runner, if it has none. It then starts nothing, and ends the session once a runner is up."""
     knows_later_options: bool = False
-    """Whether its executors know the options of `later_option`. Up to 0.2.0 they don't."""
+    """Whether the node knows the executor options that were added after 0.2.0 (`core/options/later_options.py`)."""
     limits: Limits = NO_LIMITS
-    """What the node lets run. It ends the session when that changes. Up to 0.2.0, nodes don't tell."""
+    """The node's limits. It ends the session when they change. Nodes up to 0.2.0 don't send them."""
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):
-    """The node did not start an order and never will. With `again`, the leader may send it once more: only the start
-    lease had expired."""
+    """The node did not start a dispatch and never will. With `again`, only the start lease had expired, and the leader
+    may send the dispatch once more."""
 
     key: Key
     reason: str
@@ -217,16 +220,14 @@ class OutputPart(msgspec.Struct, frozen=True, tag="output", array_like=True):
     data: bytes
 
 
-# ---- Questions about the old schedulers on a node's machine (`features/migration/model/move.py`), as JSON in parts.
+# ---- Requests to inspect or change another scheduler on a node's host during a migration, sent as JSON in parts.
 
 ANSWERING = 60.0
-"""Seconds after which a node gives up a question."""
 PIECE = 256_000
-"""Bytes of a question or an answer in one message."""
 
 
 class QuestionPart(msgspec.Struct, frozen=True, tag="question", array_like=True):
-    """Answer this question after its `last` part. One that `changes` something needs a start lease."""
+    """A part of the request with this `number`. A request that `changes` the host needs a start lease."""
 
     number: int
     data: bytes
@@ -235,7 +236,7 @@ class QuestionPart(msgspec.Struct, frozen=True, tag="question", array_like=True)
 
 
 class AnswerPart(msgspec.Struct, frozen=True, tag="answer", array_like=True):
-    """Part of the answer to the question with this number."""
+    """A part of the response to the request with this `number`."""
 
     number: int
     data: bytes
@@ -243,7 +244,7 @@ class AnswerPart(msgspec.Struct, frozen=True, tag="answer", array_like=True):
 
 
 class NoAnswer(msgspec.Struct, frozen=True, tag="no-answer", array_like=True):
-    """The node has given up a question. With `refused`, its settings forbid it, and it has done nothing."""
+    """The node has given up a request. With `refused`, its settings forbid the request, and it has done nothing."""
 
     number: int
     reason: str
@@ -251,7 +252,7 @@ class NoAnswer(msgspec.Struct, frozen=True, tag="no-answer", array_like=True):
 
 
 def pieces(data: bytes) -> Iterator[tuple[bytes, bool]]:
-    """Yield the parts of a question or an answer, and whether each is the last."""
+    """Yield the parts of a request or a response, and whether each part is the last."""
     for start in range(0, len(data) or 1, PIECE):
         yield data[start : start + PIECE], start + PIECE >= len(data)
 

@@ -1,4 +1,5 @@
-"""Tells one embedded store from another, and from what it was before a recovery."""
+"""The identity of an embedded store. Agents use it to reject a leader of another cluster, or a leader that was left out
+when the cluster was recovered from the loss of its quorum."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ import msgspec
 from dkronpy.core.model.nodes.member import Member
 
 TAG: Final = "dkron_store"
-"""The tag with the store that a server keeps, or whose leader an agent obeys."""
+"""The gossip tag with the id of the store that a server holds, or whose leader an agent follows."""
 
 
 class StoreId(msgspec.Struct, frozen=True, array_like=True):
@@ -24,7 +25,7 @@ class StoreId(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def parse(cls, text: str) -> StoreId | None:
-        """Return None if the text is not that of an id."""
+        """Parse `CLUSTER/GENERATION`. Return None for any other text."""
         cluster, _, generation = text.strip().partition("/")
         return cls(cluster, int(generation)) if cluster and generation.isdecimal() else None
 
@@ -35,17 +36,17 @@ def generations(cluster: str, members: Iterable[Member]) -> dict[str, int]:
     return {name: id.generation for name, id in ids.items() if id is not None and id.cluster == cluster}
 
 
-def why_refuse(obeyed: StoreId | None, offered: StoreId, members: Iterable[Member]) -> str | None:
-    """Return why an agent that has obeyed the leader of one store may not obey the leader of the `offered` one.
-
-    The agent may change to another cluster once its own has no server left. Otherwise it would be useless after all
-    servers were set up anew."""
-    if obeyed is None:
+def why_refuse(followed: StoreId | None, offered: StoreId, members: Iterable[Member]) -> str | None:
+    """Return why an agent that has followed a leader of the `followed` store must reject a leader of the `offered`
+    store, or None if it may accept that leader."""
+    if followed is None:
         return None
-    if offered.cluster == obeyed.cluster:
-        outdated = offered.generation < obeyed.generation
+    if offered.cluster == followed.cluster:
+        outdated = offered.generation < followed.generation
         return "the cluster was recovered without this leader" if outdated else None
-    servers = generations(obeyed.cluster, (member for member in members if member.alive and member.is_server))
-    if current := sorted(name for name, generation in servers.items() if generation >= obeyed.generation):
+    # An agent may change clusters once its own has no server left. Otherwise it would be useless after all servers were
+    # set up anew.
+    servers = generations(followed.cluster, (member for member in members if member.alive and member.is_server))
+    if current := sorted(name for name, generation in servers.items() if generation >= followed.generation):
         return f"the node belongs to another cluster, that of {', '.join(current)}"
     return None

@@ -1,11 +1,11 @@
-"""Finds the line of an output that says why a run failed, and what the failure may share with those of other jobs: a
-host that can't be reached, or a full disk.
+"""Finds the line of a run's output that explains its failure, and a cause that other jobs may share: an unreachable
+host or a full disk.
 
-Failures with the same cause are collected, so a wrong cause would delay a real failure. Only the last thing that a
-program says counts, and only in wordings that leave no doubt.
+The alerts group failures with the same cause into one message, so a wrong cause would delay a real alert. Therefore
+only a program's last message counts, and only in unambiguous wordings.
 
-The patterns are texts, which `re` compiles at the first failure: the runner must start quickly. Each repetition in them
-is bounded or can't overlap another, so the time is linear."""
+The patterns are not precompiled, because the runner imports this module and must start quickly. Each repetition in them
+is bounded or can't overlap another, so matching takes linear time."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from itertools import islice
 from typing import Final
 
 EXAMINED: Final = 8 << 10
-"""How many bytes at the end of an output are examined."""
 
 
 def common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
@@ -24,12 +23,13 @@ def common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
 
     `node` is where the job ran; "" if that is unknown. With `remote`, an executor may have passed on the output of
     another machine, whose disks and ports are not the node's."""
-    line = next(_statements(output), "")
-    if re.search(_DOUBT, line):
+    line = next(_significant_lines(output), "")
+    if re.search(_NON_FATAL_PATTERN, line):
         return ""
     if "no space left on device" in line.lower():
-        return f"a disk on {node} is full" if node and not remote and not re.search(_OTHER_SPACE, line) else ""
-    host, local = _unreached(line)
+        is_local = node and not remote and not re.search(_NOT_LOCAL_DISK_PATTERN, line)
+        return f"a disk on {node} is full" if is_local else ""
+    host, local = _find_unreachable(line)
     if local and node and (not remote or line.startswith("dkron: ")):
         return f"{local} on {node} can't be reached"
     return host and f"{host} can't be reached"
@@ -37,12 +37,12 @@ def common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
 
 # ---- The line that says why a program has ended.
 
-_COLOR: Final = r"\x1b\[[0-9;]{0,20}[mK]"
-_CONTINUED: Final = r"\r?\n\t(?=Is the server running |TCP/IP connections |connections on Unix )"
+_COLOR_PATTERN: Final = r"\x1b\[[0-9;]{0,20}[mK]"
+_CONTINUATION_PATTERN: Final = r"\r?\n\t(?=Is the server running |TCP/IP connections |connections on Unix )"
 """libpq spreads a message over several lines."""
-_AFTERMATH: Final = (
+_TRAILER_PATTERN: Final = (
     r"$|exit status \d+$|make(?:\[\d+\])?: \*\*\* "
-    # Java. The exception around one without a host may name it.
+    # Java. A cause without a host is skipped, because the exception that wraps it may name the host.
     r"|\s+at |\s+\.\.\. \d+ (?:more|common frames omitted)$"
     r"|Caused by: java\.net\.(?:Connect|NoRouteToHost|SocketTimeout)Exception: [A-Za-z ()]+$"
     # Node
@@ -55,51 +55,53 @@ _AFTERMATH: Final = (
     r"|fatal: Could not read from remote repository\.$|Please make sure you have the correct access rights$"
     r"|and the repository exists\.$|\(Background on this error at: "
 )
-"""Lines that follow a message, and add no other reason."""
-_DOUBT: Final = (
+"""Lines that follow an error message without adding a reason, such as stack traces."""
+_NON_FATAL_PATTERN: Final = (
     r"(?i)\b(?:warn(?:ing)?|retrying|will retry|ignor(?:ed|ing)|skipp(?:ed|ing)|fall(?:ing)? ?back)[\s:,.\]]"
 )
-"""Signs that the program went on."""
-_ERROR: Final = (
+"""Words which suggest that the program continued after the error."""
+_ERROR_PATTERN: Final = (
     r"(?i)(?:error|exception)[\s:\]\"]|\b(?:fatal|panic|denied|refused|cannot|can't|could not|unable to|no such"
     r"|no space|not found|timed out|failed to)\b|\bfailed: "
 )
 """Signs of a line that gives a reason, unlike a script's closing `backup failed`."""
-_PREFIX: Final = r"^\s*(?:dkron: |\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]{5,20}(?:Z| UTC| ?[+-]\d\d:?\d\d)?\]?[\s:-]+)"
-"""What a subject has no room for."""
-_CANDIDATES: Final = 5
+_LOG_PREFIX_PATTERN: Final = (
+    r"^\s*(?:dkron: |\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]{5,20}(?:Z| UTC| ?[+-]\d\d:?\d\d)?\]?[\s:-]+)"
+)
+"""Timestamps and our own prefix, which would waste room in the subject of a message."""
+_MAX_CANDIDATE_LINES: Final = 5
 
 
 def error_line(output: bytes) -> str:
-    """Return the line that says best why a program has failed: of its last few, the last that sounds like an error, or
-    else the very last. Empty if it wrote no words."""
-    bare = (re.sub(_PREFIX, "", line) for line in _statements(output))
-    lines = [*islice((line for line in bare if any(map(str.isalpha, line))), _CANDIDATES)]
-    errors = [line for line in lines if re.search(_ERROR, line) and not re.search(_DOUBT, line)]
+    """Return the line that best explains a failure: the last of the final few lines that looks like an error, or else
+    the very last line. The result is empty if the output has no words."""
+    unprefixed = (re.sub(_LOG_PREFIX_PATTERN, "", line) for line in _significant_lines(output))
+    lines = [*islice((line for line in unprefixed if any(map(str.isalpha, line))), _MAX_CANDIDATE_LINES)]
+    errors = [line for line in lines if re.search(_ERROR_PATTERN, line) and not re.search(_NON_FATAL_PATTERN, line)]
     return (errors or lines or [""])[0].strip()
 
 
-def _statements(output: bytes) -> Iterator[str]:
-    """Return the lines that say something of their own, the last one first, each with a line break."""
+def _significant_lines(output: bytes) -> Iterator[str]:
+    """Return the lines of the output without colors and trailers, the last one first, each with a line break."""
     text = output[-EXAMINED:].decode(errors="replace")
-    lines = re.sub(_CONTINUED, " ", re.sub(_COLOR, "", text)).splitlines()
+    lines = re.sub(_CONTINUATION_PATTERN, " ", re.sub(_COLOR_PATTERN, "", text)).splitlines()
     if len(output) >= EXAMINED:
-        del lines[:1]  # it may lack its beginning
-    return (f"{line}\n" for line in map(str.rstrip, reversed(lines)) if not re.match(_AFTERMATH, line))
+        del lines[:1]  # The first line may be truncated.
+    return (f"{line}\n" for line in map(str.rstrip, reversed(lines)) if not re.match(_TRAILER_PATTERN, line))
 
 
 # ---- A full disk.
 
-_OTHER_SPACE: Final = (
+_NOT_LOCAL_DISK_PATTERN: Final = (
     r"(?:ERROR|FATAL|PANIC):  |ERROR \d+ \(|Got error|SQL|psycopg|asyncpg|mysql\.|\{\"|HTTP"
     r"|remote|rsync|scp: |sftp|daemon|watch|inotify|semget|shmget|shared memory"
 )
-"""Signs that a server may have said it, or that it is about a limit of the kernel."""
+"""Signs that "no space left" comes from a remote server, or means a kernel limit instead of a disk."""
 
 
 # ---- Something that can't be reached.
 
-_REASON: Final = (
+_CONNECT_FAILURE_PATTERN: Final = (
     r"(?i)connection refused|\d refused\. Check|no route to host|(?:network|host) is unreachable|connect call failed"
     r"|(?:connect|connection|operation|\d:|\(tcp\)) timed out|connect timeout=|timeout expired|i/o timeout"
     r"|no answer within|curl: \(7\)|(?:couldn't|could not) connect to server\n|\d ms: timeout was reached"
@@ -107,10 +109,10 @@ _REASON: Final = (
     r"|name or service not known|failure in name resolution|no address associated|no such host|errors resolving"
     r"|(?:not|unable to) resolve host|unknown (?:MySQL )?server host|UnknownHostException|ENOTFOUND|EAI_AGAIN"
 )
-_NO_SOCKET: Final = r"(?i)no such file or directory|' \(2\)|connect ENOENT|Is the docker daemon running"
-_PROXY: Final = r"ProxyError|proxyconnect| via | over proxy "
+_NO_SOCKET_PATTERN: Final = r"(?i)no such file or directory|' \(2\)|connect ENOENT|Is the docker daemon running"
+_PROXY_PATTERN: Final = r"ProxyError|proxyconnect| via | over proxy "
 """It may be the proxy that can't be reached."""
-_WORDINGS: Final = (
+_ENDPOINT_WORDINGS: Final = (
     # libpq
     r'connection to server (?:at|on socket) "PLACE"',
     r'(?:running on host|Unix domain socket|translate host name) "PLACE"',
@@ -139,29 +141,30 @@ _WORDINGS: Final = (
     r"^dkron: (?:PostgreSQL: )?no connection to PLACE",
     r"^dkron: can't log in to (?:\S{1,100}@)?PLACE",
 )
-"""Each has one group. The first in a line counts, because clients name a host before its address."""
-_PLACED: Final = "|".join(_WORDINGS).replace("PLACE", r"""([^\s'"’,;()]{1,120}+)(?=[\s'"’,;()])""")
-_SOCKET: Final = r"/[\w./-]+"
-_ADDRESS: Final = r"([a-z0-9][\w.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?|([\da-f]*:[\da-f]*:[\da-f:]+)"
-_LOCAL: Final = r"localhost(?:\.localdomain)?|127\.[\d.]+|0\.0\.0\.0|::1(?::(\d+))?"
-_PORT: Final = r"(?:\bport[ =]|\|:|', |/127\.0\.0\.1:)(\d{1,5})\b"
+"""PLACE captures a host or socket. The first match in a line counts, because clients name a host before its IP."""
+_ENDPOINT_PATTERN: Final = "|".join(_ENDPOINT_WORDINGS).replace("PLACE", r"""([^\s'"’,;()]{1,120}+)(?=[\s'"’,;()])""")
+_SOCKET_PATTERN: Final = r"/[\w./-]+"
+_ADDRESS_PATTERN: Final = r"([a-z0-9][\w.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?|([\da-f]*:[\da-f]*:[\da-f:]+)"
+_LOCALHOST_PATTERN: Final = r"localhost(?:\.localdomain)?|127\.[\d.]+|0\.0\.0\.0|::1(?::(\d+))?"
+_PORT_PATTERN: Final = r"(?:\bport[ =]|\|:|', |/127\.0\.0\.1:)(\d{1,5})\b"
 
 
-def _unreached(line: str) -> tuple[str, str]:
-    """Return what a line says can't be reached: (a host, ""), ("", a port or socket of the machine), or neither."""
-    named = re.search(_PLACED, line)
-    if named is None or re.search(_PROXY, line):
+def _find_unreachable(line: str) -> tuple[str, str]:
+    """Return what a line reports as unreachable: (remote host, ""), ("", local port or socket), or two empty
+    strings."""
+    match = re.search(_ENDPOINT_PATTERN, line)
+    if match is None or re.search(_PROXY_PATTERN, line):
         return "", ""
-    place, reason = named[named.lastindex or 0].rstrip(".:"), re.search(_REASON, line)
-    if re.fullmatch(_SOCKET, place, re.ASCII) and (reason or re.search(_NO_SOCKET, line)):
-        _, postgresql, port = place.partition("/.s.PGSQL.")
-        return "", f"port {port}" if postgresql else re.sub("^/var/run/", "/run/", place)
-    address = re.fullmatch(_ADDRESS, place.lower(), re.ASCII)
+    endpoint, reason = match[match.lastindex or 0].rstrip(".:"), re.search(_CONNECT_FAILURE_PATTERN, line)
+    if re.fullmatch(_SOCKET_PATTERN, endpoint, re.ASCII) and (reason or re.search(_NO_SOCKET_PATTERN, line)):
+        _, postgresql, port = endpoint.partition("/.s.PGSQL.")
+        return "", f"port {port}" if postgresql else re.sub("^/var/run/", "/run/", endpoint)
+    address = re.fullmatch(_ADDRESS_PATTERN, endpoint.lower(), re.ASCII)
     if address is None or reason is None:
         return "", ""
     host = (address[1] or address[3]).strip("[].")
-    if (local := re.fullmatch(_LOCAL, host)) is None:
+    if (local := re.fullmatch(_LOCALHOST_PATTERN, host)) is None:
         return host, ""
-    later = re.search(_PORT, line[named.start() :])
-    port = address[2] or local[1] or (later and later[1])
+    port_match = re.search(_PORT_PATTERN, line[match.start() :])
+    port = address[2] or local[1] or (port_match and port_match[1])
     return "", f"port {port}" if port else ""

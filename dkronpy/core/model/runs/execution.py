@@ -1,83 +1,76 @@
-"""Executions."""
+"""The record of an execution, which is one attempt to run a job on one node.
+
+A run consists of all executions that one trigger or one fire (a time at which the schedule is due) starts. A fire that
+was skipped or missed is also recorded as an execution."""
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
 from typing import Final
 
 import msgspec
 
 from dkronpy.core.options.checks import CheckStatus
-
-# ---- What the processes of an execution have used.
+from dkronpy.core.values.units import DurationNs, TimeNs
 
 
 class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Processor time (ns), and the peak memory (bytes) of the largest process; None if that is unknown."""
+    """The processor time of an execution, and the peak memory of its largest process in bytes, if that is known."""
 
-    cpu: int
+    cpu: DurationNs
     max_memory: int | None = None
 
     def joined(self, other: Usage | None) -> Usage:
-        """Return the usage of both."""
+        """Return the sum of the processor times and the larger of the memory peaks."""
         if other is None:
             return self
         return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
 
 
-# ---- The runs of parents that have started a run. They are here because the runner must not load the checks of a job's
-# dependencies.
-
-
+# This class is not in dependency.py, because the runner needs it and must not load that module's validation.
 class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A parent's run that has started a run, or that waits for those of the other parents. `at` (ns) is when it
-    ended."""
+    """A run of a parent job that ended at `at`. It has started a dependent job, or waits for the other parents."""
 
     job: str
     group: int
-    at: int = 0
-
-
-# ---- Executions: one for each node and attempt of a run, or one for a fire that was skipped or missed.
+    at: TimeNs = 0
 
 
 class State(StrEnum):
     """The state of an execution. The last seven are final."""
 
     QUEUED = "queued"
-    """A retry whose order is sent at `not_before`, or a run (attempt 0, no node) that waits because of its `reason`."""
+    """A retry that is dispatched at `not_before`, or a run (attempt 0, no node) that waits because of its `reason`."""
     DISPATCHED = "dispatched"
-    """Ordered, but its node has not yet reported that it started."""
+    """The execution is assigned to a node, which has not yet reported its start."""
     RUNNING = "running"
-    """Its node has started it."""
     SUCCESS = "success"
     FAILED = "failed"
     TIMED_OUT = "timed_out"
-    """Ended because it ran longer than its timeout."""
     KILLED = "killed"
-    """Ended on request, or because it used more memory than allowed."""
+    """The execution was ended on request, or because it used more memory than allowed."""
     LOST = "lost"
-    """Its result is unknown, because its node or runner disappeared. If the node returns with a result, that replaces
-    this state."""
+    """The result is unknown, because the node or its runner disappeared. A late result replaces this state."""
     SKIPPED = "skipped"
     """The fire was due, but the leader decided not to run it; `reason` says why."""
     MISSED = "missed"
-    """It could not start in time."""
+    """The execution could not start in time."""
 
     @property
     def final(self) -> bool:
         """Whether the execution has ended. Only `lost` can still be replaced, by the actual result."""
-        return self._value_ not in _OPEN
+        return self._value_ not in _UNFINISHED_STATES
 
     @property
     def ran(self) -> bool:
         """Whether a process may have run: all states except `skipped` and `missed`."""
-        return self._value_ not in _NEVER_RAN
+        return self._value_ not in _NEVER_RAN_STATES
 
 
-_OPEN = frozenset(state.value for state in (State.QUEUED, State.DISPATCHED, State.RUNNING))
+_UNFINISHED_STATES = frozenset(state.value for state in (State.QUEUED, State.DISPATCHED, State.RUNNING))
 """Plain strings, because they are faster to look up: planning checks every execution."""
-_NEVER_RAN = frozenset(state.value for state in (State.SKIPPED, State.MISSED))
+_NEVER_RAN_STATES = frozenset(state.value for state in (State.SKIPPED, State.MISSED))
 
 
 class Trigger(StrEnum):
@@ -85,13 +78,13 @@ class Trigger(StrEnum):
 
     SCHEDULE = "schedule"
     MANUAL = "manual"
-    """Started by a person, through the API or the command line."""
+    """A user started the run, through the API or the command line."""
     PARENT = "parent"
     """The parents' runs met the job's conditions."""
     BACKFILL = "backfill"
     """A fire of the past, run on request."""
     CREATE = "create"
-    """`?runoncreate`."""
+    """The job was created with the query parameter `runoncreate`."""
     FILE = "file"
     """A file in a server's trigger directory."""
     LINK = "link"
@@ -101,7 +94,7 @@ class Trigger(StrEnum):
 OF_FIRES = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
 """The triggers whose runs belong to a fire."""
 BY_HAND = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
-"""The triggers with which people try a job, or make up for its runs."""
+"""The triggers with which users try a job, or make up for its runs."""
 
 
 class Reason(StrEnum):
@@ -128,36 +121,36 @@ class Reason(StrEnum):
     QUEUE_FULL = "queue_full"
     """The job's queue is full."""
     GROUP_FULL = "group_full"
-    """All places in the job's concurrency groups are taken. Only waiting runs have this reason."""
+    """All slots in the job's concurrency groups are taken. Only waiting runs have this reason."""
     CANCELLED = "cancelled"
-    """It was cancelled while it waited."""
+    """The run was cancelled while it waited."""
     DELETED = "deleted"
-    """The job was deleted while it waited."""
+    """The job was deleted while the run waited."""
     NO_REPORT = "no_report"
-    """The job runs elsewhere, and no host reported the run in time. A waiting fire has this reason, too."""
+    """Another scheduler runs the job, and no host has reported the run (yet)."""
     DISABLED = "disabled"
     """Its parents' runs would have started it, but the job is disabled, or outside `starts_at` and `expires_at`."""
     SHADOW = "shadow"
-    """The job is a shadow. The obstacle says where it would have run, or why it would not."""
+    """The job is a shadow, whose fires are only recorded. The `Obstacle` says what would have happened."""
 
 
-_LEFT_OUT = frozenset(
+_MISSED_REASONS = frozenset(
     {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED, Reason.NO_REPORT}
 )
 
 
 class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What is in the way of a run that waits or did not take place. It is one of these things; runs are named by their
-    groups."""
+    """The details of why a run waits or did not take place. Only the fields for one cause are set. Other runs are
+    identified by their `Execution.group`."""
 
     in_flight: int = 0
     """An earlier run that has not ended."""
     ahead: int = 0
     """A run that is ahead in the queue."""
     newer: int = 0
-    """The run that replaced it."""
+    """The run that replaced this one."""
     full_groups: tuple[str, ...] = ()
-    """The job's concurrency groups, of which none has a free place."""
+    """The job's concurrency groups, of which none has a free slot."""
     calendar: str = ""
     """The calendar that excludes the fire."""
     blackout: bool = False
@@ -175,11 +168,11 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Who triggered a run, when (`asked`, ns), and the details they gave. `type` is free text; "" means the kind of
+    """Who triggered a run, when (`asked`), and the details they gave. `type` is free text; "" means the kind of
     trigger. `data` is a JSON object with further details, or ""."""
 
     by: str = ""
-    asked: int = 0
+    asked: TimeNs = 0
     type: str = ""
     description: str = ""
     data: str = ""
@@ -188,19 +181,19 @@ class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Declined(msgspec.Struct, frozen=True, gc=False):
-    """A node that had an order and never started it, and why."""
+    """A node that received a dispatch but never started it, and the reason."""
 
     node: str
     reason: str
 
 
 RECALLED: Final = "it was not started again, because its node had run it before; only the state of that run is known"
-"""The `error` of a result that a node has recalled for a store that went back to older data. Leaders recognize such
-results by this text."""
+"""The `error` with which a node answers a repeated dispatch after the store went back to older data. Leaders recognize
+such results by this text, so it must not change."""
 
 
 class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """One execution. Times in ns since the epoch.
+    """One attempt to run a job on one node.
 
     `group` identifies the run within the job. It is the nominal time of the fire or the time of the trigger, plus as
     many ns as it takes to be unique. `(job, group, attempt, node)` is the key. No key is ever started twice.
@@ -215,28 +208,27 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     state: State = State.DISPATCHED
     reason: str = ""
     trigger: Trigger = Trigger.SCHEDULE
-    fire: int = 0
-    """The nominal time: when it should have started."""
-    decided: int = 0
-    """When the leader decided it."""
-    not_before: int = 0
-    """For a retry, and for a run that has waited: when its order is sent. For a run that still waits for a node: when
-    it gives up."""
+    fire: TimeNs = 0
+    """The nominal time, at which the run should have started."""
+    decided: TimeNs = 0
+    """When the leader created this record."""
+    not_before: TimeNs = 0
+    """When a retry or a run that has waited is dispatched. A run that still waits for a node gives up then."""
     waited_for: str = ""
     """For a run that had to wait between `decided` and `not_before`: the last reason for that."""
-    started: int | None = None
-    finished: int | None = None
+    started: TimeNs | None = None
+    finished: TimeNs | None = None
     exit_code: int | None = None
     """The exit status of the process; 128 + signal if a signal ended it. The http executor writes the HTTP status to
     the output instead."""
     error: str = ""
-    """Why it failed, if the exit code does not say: it could not start, ran out of memory, or was lost with its
-    node."""
+    """Why the execution failed, if no exit code says so: it could not start, ran out of memory, or was lost."""
     ended_by: str = ""
-    """Who asked to end it, or to cancel it while it waited."""
+    """The user who killed the execution, or cancelled it while it waited."""
     epoch: int = 0
+    """The term of the leader that created the execution."""
     spool: str = ""
-    """The id of the spool that its order names; empty until the order is sent."""
+    """The id of the node's spool (result directory) for which the dispatch is valid. It is empty until that is sent."""
     env: dict[str, str] = {}
     """The variables given by its trigger or schedule, and the job's parameters."""
     origin: Origin | None = None
@@ -250,19 +242,18 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     return_data: str = ""
     """Data that the job returned in addition to its output, as JSON, or empty."""
     usage: Usage | None = None
-    """What its processes have used; None if that is unknown."""
     check: CheckStatus = CheckStatus.NONE
-    """The result of the check; empty if the job is not a check."""
-    last: int = 0
+    """The Nagios status. It is empty if the job is not a monitoring check."""
+    last: TimeNs = 0
     count: int = 1
     concurrency_group: str = ""
-    """The concurrency group in which the run holds a place while it is in flight."""
+    """The concurrency group in which the run holds a slot while it is in flight."""
     replaced: tuple[str, ...] = ()
     """States that a later result replaced, oldest first: `lost at <ns>: <error>`."""
     reported: str = ""
-    """For a run elsewhere: the id that its host gave it. `node` names the host, which need not be a member."""
+    """The id that the host gave to an external run. `node` then names the host, which need not be a member."""
     makes_up_for: int = 0
-    """The group of the missed fire that this run, which was reported late, replaces in the history; 0: none."""
+    """If an external run was reported late, the `group` of the missed fire that it replaces in the history."""
     obstacle: Obstacle | None = None
     """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
     output_marks: bytes = b""
@@ -272,7 +263,6 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def key(self) -> tuple[str, int, int, str]:
-        """(job, group, attempt, node)."""
         return (self.job, self.group, self.attempt, self.node)
 
     @property
@@ -303,15 +293,14 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.origin.type if self.origin is not None and self.origin.type else self.trigger.value
 
     @property
-    def delay(self) -> int | None:
-        """How long (ns) after it was due the run started. None if it has not started, for retries, and for backfills,
-        which run past fires."""
+    def delay(self) -> DurationNs | None:
+        """How late the run started. It is None before the start, for retries, and for backfills of past fires."""
         if self.attempt != 1 or self.started is None or self.trigger is Trigger.BACKFILL:
             return None
         return max(self.started - (self.fire or self.group), 0)
 
     @property
-    def start_delay(self) -> int | None:
+    def start_delay(self) -> DurationNs | None:
         """The delay of a scheduled run. None for runs that something else has triggered."""
         return self.delay if self.trigger is Trigger.SCHEDULE else None
 
@@ -321,22 +310,22 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def recalled(self) -> bool:
-        """Whether its result had been recorded before, and its node has only recalled the state."""
+        """Whether the node had already run this execution, and only remembered its final state."""
         return self.error.startswith(RECALLED)
 
     @property
     def unsent(self) -> bool:
-        """Whether its order is still unsent, because its node had no session when it was decided."""
+        """Whether the dispatch has yet to be sent, because the node was not connected when the leader chose it."""
         return self.state is State.DISPATCHED and not self.spool
 
     @property
     def left_out(self) -> bool:
-        """Whether it should have run but did not: no suitable node was available, or it was too late."""
-        return not self.state.ran and self.reason in _LEFT_OUT
+        """Whether the job should have run but did not: no suitable node was available, or it was too late."""
+        return not self.state.ran and self.reason in _MISSED_REASONS
 
     @property
     def waits(self) -> bool:
-        """Whether it is the placeholder of a run that waits for its turn or for a node. No node has been chosen yet."""
+        """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is State.QUEUED and not self.attempt
 
 
@@ -349,15 +338,8 @@ def parse_execution_id(text: str) -> tuple[int, int, str]:
     """Return (group, attempt, node) of an id made by `execution_id`. Raises ValueError for anything else."""
     group, _, rest = text.partition("-")
     attempt, _, node = rest.partition("-")
-    if not (
-        group.isascii()
-        and group.isdigit()
-        and attempt.isascii()
-        and attempt.isdigit()
-        and len(group) < 20
-        and int(group) < 1 << 63
-        and len(attempt) < 10
-    ):
+    has_numbers = re.fullmatch("[0-9]{1,19}", group) and re.fullmatch("[0-9]{1,9}", attempt)
+    if not has_numbers or int(group) >= 1 << 63:
         raise ValueError(f"not an execution id: {text[:80]!r}; it is <group>-<attempt>-<node>")
     return int(group), int(attempt), node
 

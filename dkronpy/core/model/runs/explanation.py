@@ -1,4 +1,4 @@
-"""How an execution failed, why a fire did not run, why a run waits, and what to do about it, in words."""
+"""The texts that explain to users why a run failed, waits or did not take place, and what to do about it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ VERBS: Final = {
 REPLACED: Final = "a newer run replaced it"
 """The `error` of an execution that the leader has killed for a newer run."""
 NO_NODE: Final = "no live node"
-_REASONS: Final[dict[str, str]] = {
+_REASON_TEXTS: Final[dict[str, str]] = {
     Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",
     Reason.PAUSED: "all scheduling was paused",
     Reason.EXCLUDED: "a calendar or a blackout excludes that time",
@@ -35,27 +35,26 @@ _REASONS: Final[dict[str, str]] = {
     Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
     Reason.SHADOW: "the job was a shadow",
 }
-_WAITING: Final[dict[str, str]] = {
-    **_REASONS,
+_WAITING_TEXTS: Final[dict[str, str]] = {
+    **_REASON_TEXTS,
     Reason.OVERLAP: "{earlier} is still running",
     Reason.NO_TARGET: f"{NO_NODE} has the job's tags",
     Reason.NO_REPORT: "no host has reported a run yet",
 }
-"""The words for runs that wait."""
-_DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
-"""Reasons whose records name nodes."""
-_SELF_EXPLAINING: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
+_REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
+"""The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
+_SELF_EXPLAINING_REASONS: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
 """Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
-_EXIT_CODES: Final = {126: "the command is not executable", 127: "the command was not found"}
-_IF_URGENT: Final = "If its work can't wait, run the job now."
+_EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
+_DEFAULT_ADVICE: Final = "If its work can't wait, run the job now."
 _ADVICE: Final[dict[str, str]] = {
     Reason.OVERLAP: "Check whether the earlier run hangs.",
     Reason.PAUSED: "Resume scheduling when you are ready.",
     Reason.NO_TARGET: "Start a node that can run it, or change the job's tags.",
     Reason.QUEUE_FULL: "Check why its runs take so long.",
     Reason.NO_REPORT: "Check that its host is up, and that its crontab still has the job.",
-    Reason.OUTSIDE_WINDOW: f"{_IF_URGENT} A longer catchup window lets such runs start late.",
-    Reason.NOT_WANTED: f"{_IF_URGENT} With another catchup policy, such runs start late.",
+    Reason.OUTSIDE_WINDOW: f"{_DEFAULT_ADVICE} A longer catchup window lets such runs start late.",
+    Reason.NOT_WANTED: f"{_DEFAULT_ADVICE} With another catchup policy, such runs start late.",
     Reason.SHADOW: "",
 }
 
@@ -81,13 +80,13 @@ def as_error(obstacle: Obstacle) -> str:
 
 
 def excluder(calendar: str) -> str:
-    """Return what excludes a fire: this calendar, or without one a blackout."""
+    """Name the calendar that excludes a scheduled run. An empty name stands for a blackout of the job."""
     return f"calendar {calendar}" if calendar else "a blackout of the job"
 
 
 def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
-    """Return the reason in words, with its details if there are any. `name_run` says how to call another run of the
-    job, by its group. A reason that only another version knows is returned unchanged."""
+    """Explain why a run waits or did not take place. `name_run` returns a label for another run of the job, given its
+    id. A reason that only another release knows is returned unchanged."""
     obstacle, reason, error = execution.obstacle or Obstacle(), execution.reason, execution.error
     if obstacle.calendar or obstacle.blackout:
         return f"{excluder(obstacle.calendar)} excludes that time"
@@ -95,24 +94,23 @@ def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> s
         return f"all places in {', '.join(obstacle.full_groups)} are taken"
     if obstacle.ahead and name_run:
         return f"{name_run(obstacle.ahead)} {'comes first' if execution.waits else 'was already waiting'}"
-    if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING)):
+    if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING_REASONS)):
         return error
-    if (template := (_WAITING if execution.waits else _REASONS).get(reason)) is None:
+    if (template := (_WAITING_TEXTS if execution.waits else _REASON_TEXTS).get(reason)) is None:
         return reason
-    words = template.format(
+    text = template.format(
         earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else "an earlier run",
         newer=name_run(obstacle.newer) if name_run and obstacle.newer else "a newer run",
     )
-    return f"{words} ({error})" if error and reason in _DETAILED else words
+    return f"{text} ({error})" if error and reason in _REASONS_WITH_NODES else text
 
 
 def advice(reason: str) -> str:
     """Return what to do about a run that did not take place."""
-    return _ADVICE.get(reason, _IF_URGENT)
+    return _ADVICE.get(reason, _DEFAULT_ADVICE)
 
 
 def failure(execution: Execution) -> str:
-    """Return why an execution failed."""
     if execution.state is State.MISSED:
         return execution.error or why(execution)
     code = execution.exit_code
@@ -120,12 +118,12 @@ def failure(execution: Execution) -> str:
         return execution.error
     if execution.check:
         return f"{execution.check} (exit code {code})"
-    meaning = _EXIT_CODES.get(code) or ending_signal(code)
+    meaning = _EXIT_CODE_TEXTS.get(code) or ending_signal(code)
     return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
 
 
 def ending_signal(exit_code: int) -> str:
-    """Say which signal an exit code stands for; nothing if there is none."""
+    """Name the signal that an exit code above 128 stands for. Return an empty string for other codes."""
     try:
         return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""
     except ValueError:

@@ -1,4 +1,4 @@
-"""What hosts report about the runs of external jobs."""
+"""The records of external runs: runs that another scheduler, such as cron, starts and that their host reports."""
 
 from __future__ import annotations
 
@@ -7,40 +7,38 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.runs.execution import Usage
-from dkronpy.core.values.units import SECOND
-
-# ---- What hosts report about the runs of jobs that run elsewhere.
+from dkronpy.core.values.units import SECOND, TimeNs
 
 
 class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """Everything that a host has reported about one run. Its key in the store contains the job and the id that the host
-    gave the run. Times in ns, by the servers' clock.
+    """Everything that a host has reported about one run, stored under the job and the id that the host gave the run.
+    Times follow the servers' clock.
 
-    The server that receives the first report chooses the run's `group`. So it can store the run's output before a
-    leader knows the run."""
+    The server that receives the first report chooses `group`, the run's id in the cluster, so that it can store the
+    run's output before the leader knows the run."""
 
     group: int
-    at: int
+    at: TimeNs
     """When the first report arrived."""
     host: str = ""
     """Empty while only output has arrived."""
-    started: int | None = None
-    local: int = 0
-    """When it started by the host's clock, if that is wrong. The host's cron follows that clock."""
-    finished: int | None = None
+    started: TimeNs | None = None
+    local: TimeNs = 0
+    """The start time by the host's clock, if that clock is wrong. The host's cron follows that clock."""
+    finished: TimeNs | None = None
     exit_code: int | None = None
     error: str = ""
     output_size: int = 0
     usage: Usage | None = None
     command: str = ""
     by: str = ""
-    """The name of the token that reported it."""
+    """The name of the token that reported the run."""
     missed: int = 0
-    """The group of the missed fire that the run makes up for, if the history has one; 0: none."""
+    """If the run was already recorded as missed, the `group` of that record in the history, and otherwise 0."""
     lost: str = ""
-    """Why the run's end will never be reported; empty if it may be."""
+    """If the run's end will never be reported, the reason for that."""
     cause: str = ""
-    """Why it failed, if other jobs may fail for that, too."""
+    """A cause of the failure that other jobs may share."""
 
     @property
     def success(self) -> bool:
@@ -69,39 +67,38 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         )
 
 
-# ---- Pings: requests without a token by which a job that runs elsewhere reports its start and end.
+# ---- Pings: requests without a token by which an external job reports its start and end.
 
 REPEATED: Final = 30 * SECOND
-"""A ping that says again what the last one said within this time (ns) is a repetition: its sender got no answer."""
+"""A ping that repeats the previous one within this time counts as a retry by a sender that got no response."""
 BY: Final = "ping"
 
 
 class PingKey(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The secret in the ping URL of one job. `since` in ns."""
+    """The secret in the ping URL of one job."""
 
     key: str
-    since: int
+    since: TimeNs
     by: str = ""
     last: str = ""
-    """The id of the newest run whose pings had no `rid`."""
+    """The id of the newest run whose pings did not name a run in the query parameter `rid`."""
 
 
 class Ping(msgspec.Struct, frozen=True):
-    """One ping. `at` in ns."""
+    """One request to a job's ping URL. A ping that is neither the `start` nor the `end` only adds output."""
 
-    at: int
+    at: TimeNs
     host: str
     start: bool = False
     end: bool = False
-    """If it is neither the start nor the end, it only adds output."""
     exit_code: int | None = None
-    """None at the end: the run failed without an exit code."""
+    """If this is None in the ping that ends a run, the run failed without an exit code."""
     size: int = 0
-    """The number of bytes of output that it was sent with. Only the last ones may be kept."""
+    """The size of the output that came with the ping, in bytes. Only its end may have been kept."""
 
     def added_to(self, report: HostReport | None) -> HostReport | None:
-        """Return what is known of the run after this ping. `report` is what was known before, if the ping belongs to a
-        run that is known. Return None if the ping says nothing new."""
+        """Return the run's report, updated with this ping, or None if the ping adds nothing. Pass None for a new
+        run."""
         if report is None:
             if not (self.start or self.end):
                 return None
@@ -115,7 +112,7 @@ class Ping(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(report, finished=self.at, exit_code=self.exit_code, error=error)
 
     def begins(self, last: HostReport | None) -> bool:
-        """Whether the ping belongs to a new run, and not to the job's `last` one."""
+        """Return whether the ping belongs to a new run, and not to the job's `last` one."""
         if last is None or last.lost:
             return True
         if self.start:

@@ -1,4 +1,4 @@
-"""When the lines of an output were written: a short list of marks that is thinned as it grows."""
+"""Records roughly when each line of a run's output was written, in a list of bounded size."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ MOST_MARKS: Final = 240
 
 
 class OutputMarks:
-    """Each mark says in which second (since the epoch) a line began. The lines up to the next mark began less than
-    `step` seconds later. Lines count from 1."""
+    """A list of marks, each of which gives the Unix time in seconds at which a line began. The lines up to the next
+    mark began less than `step` seconds later. Lines count from 1."""
 
     __slots__ = ("lines", "marks", "step")
 
@@ -22,20 +22,21 @@ class OutputMarks:
         """How many lines have begun."""
         self.step = 1
         self.marks: list[tuple[int, int]] = []
-        """(line, second), in ascending order."""
+        """Pairs of line number and second, in ascending order."""
 
     def add(self, lines: int, second: int) -> None:
         """Note that more lines began in this second."""
         if lines:
-            self._mark(self.lines + 1, second)
+            self._add_mark(self.lines + 1, second)
             self.lines += lines
+        # Halve the resolution until the marks fit.
         while len(self.marks) > MOST_MARKS:
             self.step *= 2
             marks, self.marks = self.marks[1:], self.marks[:1]
             for mark in marks:
-                self._mark(*mark)
+                self._add_mark(*mark)
 
-    def _mark(self, line: int, second: int) -> None:
+    def _add_mark(self, line: int, second: int) -> None:
         if not self.marks or second // self.step > self.marks[-1][1] // self.step:
             self.marks.append((line, second))
 
@@ -50,7 +51,7 @@ class OutputMarks:
 
     @classmethod
     def decode(cls, data: bytes) -> OutputMarks:
-        """Read what `encode` has returned for at least one line."""
+        """Decode a non-empty result of `encode`."""
         decoded = cls()
         decoded.lines, decoded.step, *differences = msgspec.msgpack.decode(data, type=list[int])
         decoded.marks = list(zip(accumulate(differences[::2]), accumulate(differences[1::2]), strict=True))

@@ -1,1 +1,1 @@
-"""Which nodes a run goes to."""
+"""Chooses the nodes on which a run starts."""

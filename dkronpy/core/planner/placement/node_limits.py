@@ -1,4 +1,4 @@
-"""What the leader knows of the nodes' limits."""
+"""The leader's record of which users, executors and commands each node allows."""
 
 from __future__ import annotations
 
@@ -8,24 +8,22 @@ from typing import Final
 from dkronpy.core.model.nodes.limits import NO_LIMITS, Limits
 from dkronpy.core.planner.placement.targeting import Candidates
 from dkronpy.core.planner.step import Step
-from dkronpy.core.values.units import HOUR
+from dkronpy.core.values.units import HOUR, TimeNs
 
 MEETING: Final = HOUR
-"""How long (ns) a new leader keeps the limits of nodes that gossip doesn't know: it may not have met them yet."""
+"""How long a new leader keeps the limits of nodes that gossip doesn't know: it may not have met them yet."""
 
 
-class NodeLimits:
-    """Each node tells its limits when a session begins. The leader stores them for the other servers, and for the next
-    leader, whose first runs may come before its session with that node."""
+class NodeLimitsRegistry:
+    """The limits of all nodes that have any. Each node announces them when it connects. The leader stores them for the
+    other servers, and for the next leader, which may plan runs before that node has connected to it."""
 
-    def __init__(self, stored: Mapping[str, Limits], now: int) -> None:
+    def __init__(self, stored: Mapping[str, Limits], now: TimeNs) -> None:
         self.by_node = dict(stored)
-        """Only of the nodes that have limits."""
         self.unwritten: set[str] = set()
         self._since = now
 
     def note(self, node: str, limits: Limits) -> None:
-        """Note a node's limits as they are now."""
         if limits == self.by_node.get(node, NO_LIMITS):
             return
         if limits == NO_LIMITS:
@@ -34,14 +32,14 @@ class NodeLimits:
             self.by_node[node] = limits
         self.unwritten.add(node)
 
-    def forget_others(self, candidates: Candidates, now: int) -> None:
+    def forget_others(self, candidates: Candidates, now: TimeNs) -> None:
         """Forget the nodes that gossip has forgotten."""
         if now - self._since > MEETING:
             for node in [node for node in self.by_node if not candidates.knows(node)]:
                 self.note(node, NO_LIMITS)
 
     def write(self, step: Step) -> None:
-        """Add the changes to the step, while it has room."""
+        """Add the changed limits to the leader's next commit, while it has room."""
         while self.unwritten and step.room(1):
             node = self.unwritten.pop()
             step.put("limits", node, self.by_node.get(node))

@@ -1,42 +1,42 @@
-"""What a leader has learned about nodes that can't start runs. The next leader learns it again."""
+"""Tracks the nodes that fail to start runs, so that the leader prefers others. This is only kept in memory."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.nodes.order import Ended
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 
 IN_A_ROW: Final = 3
-"""After this many failed starts without a good one, a node counts as failing all starts."""
+"""After this many failed starts in a row, a node counts as failing all starts."""
 PASSED_OVER: Final = 60 * SECOND
-"""For how long (ns) after a failed start other nodes are preferred. Then the node is tried again."""
-REMEMBERED: Final = 3600 * SECOND
-"""For how long (ns) after its last failed start a node still counts as failing, if it gets no further order."""
+"""For how long after a failed start other nodes are preferred. Then the node is tried again."""
+REMEMBERED: Final = HOUR
+"""For how long after its last failed start a node still counts as failing, if it gets no further dispatch."""
 
 
 class _Streak(NamedTuple):
-    """A node's failed starts since its last good one. `reason` and `at` (ns) are those of the newest."""
+    """A node's failed starts since its last successful one. `reason` and `at` are those of the newest."""
 
     length: int
     reason: str
-    at: int
+    at: TimeNs
 
 
 class StartFailures:
-    """A node whose settings refuse a job is passed over for that job alone, and one with a fault for all jobs."""
+    """A node whose settings refuse a job is deprioritized for that job. A faulty node is deprioritized for all jobs."""
 
     def __init__(self) -> None:
         self.without_runner: dict[str, str] = {}
-        """The nodes whose inventory says that they have no runner, with the reason."""
+        """The nodes that have no runner (the process that starts jobs), with the reason."""
         self._streaks: dict[str, _Streak] = {}
-        self._faulty: dict[str, int] = {}
-        """Until when (ns) nodes are passed over for all jobs."""
-        self._refusing: dict[str, dict[str, int]] = {}
-        """By job: until when (ns) nodes are passed over for it."""
+        self._faulty: dict[str, TimeNs] = {}
+        """Until when each node is deprioritized for all jobs."""
+        self._refusing: dict[str, dict[str, TimeNs]] = {}
+        """For each job, until when each node is deprioritized for it."""
 
     def met(self, node: str, fault: str) -> None:
-        """Note that a session has begun, and why the node has no runner, if it has none."""
+        """Note that a node has connected. `fault` says why it has no runner, or is empty."""
         if fault:
             self.without_runner[node] = fault
         else:
@@ -47,8 +47,7 @@ class StartFailures:
         self._streaks.pop(node, None)
         self._faulty.pop(node, None)
 
-    def failed(self, report: Ended, now: int) -> None:
-        """Note that a node has declined an order."""
+    def failed(self, report: Ended, now: TimeNs) -> None:
         job, _, _, node = report.key
         before = self._streaks.get(node)
         streak = self._streaks[node] = _Streak(1 if before is None else before.length + 1, report.error, now)
@@ -57,15 +56,17 @@ class StartFailures:
         elif streak.length >= IN_A_ROW:
             self._faulty[node] = now + PASSED_OVER
 
-    def passed_over(self, job: str, now: int) -> set[str]:
+    def passed_over(self, job: str, now: TimeNs) -> set[str]:
         """Return the nodes that get the job's runs only if no others fit."""
-        waits = (*self._faulty.items(), *self._refusing.get(job, {}).items())
-        return {node for node, until in waits if until > now}.union(self.without_runner)
+        deadlines = (*self._faulty.items(), *self._refusing.get(job, {}).items())
+        return {node for node, until in deadlines if until > now}.union(self.without_runner)
 
-    def failing(self, now: int) -> dict[str, str]:
+    def failing(self, now: TimeNs) -> dict[str, str]:
         """Return the nodes that fail all starts, with the newest reason."""
         streaks = self._streaks.items()
-        recent = {node: one.reason for node, one in streaks if one.length >= IN_A_ROW and now - one.at < REMEMBERED}
+        recent = {
+            node: reason for node, (length, reason, at) in streaks if length >= IN_A_ROW and now - at < REMEMBERED
+        }
         return recent | self.without_runner
 
     def forget(self, job: str) -> None:

@@ -1,4 +1,4 @@
-"""Where a run goes, and the variables that it gets."""
+"""Picks the nodes for a run, and builds the environment variables that describe the run to its process."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Final
 
 from dkronpy.core.model.job import Hash, Job, JobState
+from dkronpy.core.model.job_state import last_of
 from dkronpy.core.model.nodes.member import Member, MemberStatus, selects_none, split_count, value_of
 from dkronpy.core.model.runs.execution import OF_FIRES, Execution, Trigger, execution_id
 from dkronpy.core.options.executors import BUILT_IN
@@ -17,9 +18,8 @@ from dkronpy.core.values.times import epoch_text, rfc3339
 # ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
 
 MAX_KEPT: Final = 10_000
-"""For how many kinds of jobs the matching nodes are cached."""
 ANYWHERE: Final = BUILT_IN | {""}
-"""Executors for which any node will do. Without an executor, the node says what is wrong with the job."""
+"""Executors that every node has. A job without an executor may go anywhere, and the node reports the mistake."""
 EXPECTED: Final = frozenset({MemberStatus.ALIVE, MemberStatus.FAILED})
 """States of nodes that are present or may come back. A node that left doesn't come back."""
 
@@ -37,32 +37,32 @@ def expected(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]
 def able(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor, and whose limits allow the job."""
     executor, config = job.executor, job.executor_config
-    having = members if executor in ANYWHERE else [member for member in members if member.can_run(executor)]
-    return [member for member in having if member.limits is None or not member.refusal(executor, config)]
+    with_executor = members if executor in ANYWHERE else [member for member in members if member.can_run(executor)]
+    return [member for member in with_executor if member.limits is None or not member.refusal(executor, config)]
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
     if any(map(selects_none, tags.values())):
         return ()
-    wanted = [(key, value_of(value)) for key, value in tags.items()]
-    return (member for member in members if all(member.tags.get(key) == value for key, value in wanted))
+    required = [(key, value_of(value)) for key, value in tags.items()]
+    return (member for member in members if all(member.tags.get(key) == value for key, value in required))
 
 
 @dataclass(frozen=True)
 class MatchingNodes:
-    """The nodes that match a set of tags, by sorted names."""
+    """The names of the nodes that match a job, sorted."""
 
     alive: Sequence[str]
-    """Alive by gossip and not drained."""
+    """The nodes that gossip reports as alive and that are not drained (taken out of service)."""
     in_session: Sequence[str]
-    """Those of them that are in session with the leader."""
+    """The alive nodes that are connected to the leader."""
     absent: Sequence[tuple[str, str]]
-    """The others that may come back, as (name, remark). The remark is for those that are only drained, or only lack the
-    executor; it is empty for those that are out of contact or have failed."""
+    """The unavailable nodes that may come back, as (name, remark). The remark says that a node is drained or has lost
+    the executor. It is empty for a node that is disconnected or has failed."""
     limit: int
     """The number of nodes that the tags ask for."""
     refusing: Sequence[tuple[str, str]] = ()
-    """The nodes whose limits forbid the job, as (name, reason). They are not among the others."""
+    """The nodes whose limits forbid the job, as (name, reason). They are in no other list."""
 
     @cached_property
     def away(self) -> Sequence[str]:
@@ -70,8 +70,8 @@ class MatchingNodes:
         return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
 
     def pick(self, rng: random.Random, passed_over: Collection[str] = ()) -> list[str]:
-        """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably in
-        session and not `passed_over`. Return none if no node is in session."""
+        """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably
+        connected and not `deprioritized`. The list is empty if no matching node is connected."""
         if not self.in_session or self.limit >= len(self.alive):
             return list(self.alive) if self.in_session else []
         best = [name for name in self.in_session if name not in passed_over] if passed_over else self.in_session
@@ -86,8 +86,8 @@ class MatchingNodes:
 
 
 class Candidates:
-    """The nodes at one point in time. Jobs share the search for matching nodes if they have the same tags and
-    executor, and the same values for the options that some node limits."""
+    """A snapshot of the nodes, with a cache of matches. Jobs share a cache entry if they have the same tags and
+    executor, and the same values for the options that any node restricts."""
 
     def __init__(
         self, members: Sequence[Member] = (), drained: Collection[str] = (), reachable: Collection[str] = ()
@@ -97,8 +97,10 @@ class Candidates:
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None]
-        self._options = sorted({option for one in members if one.limits is not None for option in one.limits.options})
-        self._found: dict[tuple[object, ...], MatchingNodes] = {}
+        self._options = sorted(
+            {option for node in members if node.limits is not None for option in node.limits.options}
+        )
+        self._cache: dict[tuple[object, ...], MatchingNodes] = {}
 
     def same(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
         """Return whether the nodes have not changed."""
@@ -117,13 +119,13 @@ class Candidates:
             key += (job.executor, *map(job.executor_config.get, self._options))
         elif job.executor not in ANYWHERE:
             key += (job.executor,)
-        found = self._found.get(key)
-        if found is None:
+        matches = self._cache.get(key)
+        if matches is None:
             counts = [count for _, count in map(split_count, job.tags.values()) if count is not None]
-            if len(self._found) == MAX_KEPT:
-                self._found.clear()
-            found = self._found[key] = self._match(job, counts)
-        return found
+            if len(self._cache) == MAX_KEPT:
+                self._cache.clear()
+            matches = self._cache[key] = self._match(job, counts)
+        return matches
 
     def _match(self, job: Job, counts: Sequence[int]) -> MatchingNodes:
         alive: list[str] = []
@@ -148,12 +150,12 @@ class Candidates:
         return MatchingNodes(alive, in_session, absent, min(counts, default=len(alive)), refusing)
 
 
-# ---- The environment variables that describe an execution to its process. Their names come from dsari and Dkron.
+# ---- The variables that describe an execution to its process. Their names come from the schedulers dsari and Dkron.
 
 JOB_GROUP = "job_group"
 """The metadata key of a job that sets JOB_GROUP."""
 
-_KEYS: Final = {
+_PREVIOUS_RUN_VARIABLES: Final = {
     prefix: tuple(f"{prefix}_{name}" for name in ("RUN_ID", "SCHEDULE_TIME", "START_TIME", "STOP_TIME", "EXIT_CODE"))
     for prefix in ("PREVIOUS", "PREVIOUS_GOOD", "PREVIOUS_BAD")
 }
@@ -163,7 +165,7 @@ AUTOMATIC: Final = frozenset(
         *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH", "ENV_JOB_NAME"),
         *("JOB_NAME", "JOB_GROUP", "RUN_ID", "SCHEDULE_TIME", "CONCURRENCY_GROUP", "DSARI"),
         *("TRIGGER_TYPE", "TRIGGER_KIND", "TRIGGER_BY", "TRIGGER_DESCRIPTION", "TRIGGER_DATA"),
-        *(key for keys in _KEYS.values() for key in keys),
+        *(key for keys in _PREVIOUS_RUN_VARIABLES.values() for key in keys),
     ]
 )
 """The names of all these variables. Nodes that limit commands accept no others, so add a name one release before its
@@ -171,9 +173,8 @@ variable."""
 
 
 def automatic(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
-    """Return the variables for an execution that is ordered in this epoch."""
+    """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
     run = execution_id(execution.group, execution.attempt, execution.node)
-    dsari = job.hash is Hash.DSARI
     env = {
         "DKRON_JOB_NAME": job.name,
         "DKRON_EXECUTION_ID": run,
@@ -181,52 +182,50 @@ def automatic(job: Job, execution: Execution, state: JobState | None, epoch: int
         "DKRON_ATTEMPT": str(execution.attempt),
         "DKRON_EPOCH": str(epoch),
         "ENV_JOB_NAME": job.name,
-        "JOB_NAME": _clean(job.dsari_name) or job.name,
+        "JOB_NAME": _strip_nul(job.dsari_name) or job.name,
         "RUN_ID": run,
         "SCHEDULE_TIME": epoch_text(execution.fire),
-        "TRIGGER_TYPE": _clean(execution.trigger_type),
+        "TRIGGER_TYPE": _strip_nul(execution.trigger_type),
     }
-    if dsari:
+    if job.hash is Hash.DSARI:
         # dsari has only these two types, and scripts compare them to see whether somebody asked for the run.
-        known = Trigger.SCHEDULE if execution.trigger in OF_FIRES else Trigger.FILE
-        env |= {"DSARI": "true", "TRIGGER_TYPE": known.value, "TRIGGER_KIND": env["TRIGGER_TYPE"]}
+        dsari_type = Trigger.SCHEDULE if execution.trigger in OF_FIRES else Trigger.FILE
+        env |= {"DSARI": "true", "TRIGGER_TYPE": dsari_type.value, "TRIGGER_KIND": env["TRIGGER_TYPE"]}
     if job.metadata and (group := job.metadata.get(JOB_GROUP)):
-        env["JOB_GROUP"] = _clean(group)
+        env["JOB_GROUP"] = _strip_nul(group)
     if execution.concurrency_group:
         env["CONCURRENCY_GROUP"] = execution.concurrency_group
     if (origin := execution.origin) is not None:
         values = {"TRIGGER_BY": origin.by, "TRIGGER_DESCRIPTION": origin.description, "TRIGGER_DATA": origin.data}
-        env |= {name: _clean(value) for name, value in values.items() if value}
+        env |= {name: _strip_nul(value) for name, value in values.items() if value}
     if state is not None:
-        _previous(env, state)
+        _add_previous_runs(env, state)
     return env
 
 
-def _clean(text: str) -> str:
+def _strip_nul(text: str) -> str:
     """Remove NUL characters, which users can write but no environment can hold."""
     return text.replace("\0", "")
 
 
-def _previous(env: dict[str, str], state: JobState) -> None:
+def _add_previous_runs(env: dict[str, str], state: JobState) -> None:
     """Add the job's last execution, its last success and its last failure: PREVIOUS_…, PREVIOUS_GOOD_…,
     PREVIOUS_BAD_…."""
-    good, bad = state.last_good, state.last_bad
-    if good is None and bad is None:
-        return
-    last = good if bad is None or (good is not None and good.finished >= bad.finished) else bad
-    for mark, prefix in ((good, "PREVIOUS_GOOD"), (bad, "PREVIOUS_BAD")):
-        if mark is None:
+    last = last_of(state)
+    for summary, prefix in ((state.last_good, "PREVIOUS_GOOD"), (state.last_bad, "PREVIOUS_BAD")):
+        if summary is None:
             continue
         values = (
-            mark.external_id or mark.id,
-            epoch_text(mark.fire),
-            "" if mark.started is None else epoch_text(mark.started),
-            epoch_text(mark.finished),
-            "" if mark.exit_code is None else str(mark.exit_code),
+            summary.external_id or summary.id,
+            epoch_text(summary.fire),
+            "" if summary.started is None else epoch_text(summary.started),
+            epoch_text(summary.finished),
+            "" if summary.exit_code is None else str(summary.exit_code),
         )
-        for keys in (_KEYS[prefix], _KEYS["PREVIOUS"]) if mark is last else (_KEYS[prefix],):
+        for name in (prefix, "PREVIOUS") if summary is last else (prefix,):
+            keys = _PREVIOUS_RUN_VARIABLES[name]
             env.update(zip(keys, values, strict=True))
-            if mark.started is None:
-                del env[keys[2]]
-            if mark.exit_code is None:
-                del env[keys[4]]
+            if summary.started is None:
+                del env[keys[2]]  # …_START_TIME
+            if summary.exit_code is None:
+                del env[keys[4]]  # …_EXIT_CODE

@@ -1,1 +1,1 @@
-"""When jobs are due: their fires, those that are excluded, and those that are still owed."""
+"""Computes when jobs are due (their fires), which fires are excluded, and which past fires are still undecided."""

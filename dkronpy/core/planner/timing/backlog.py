@@ -1,7 +1,8 @@
-"""Past fires that a job still owes: from a sweep after an outage, or around edits that the leader saw late.
+"""Decides a job's backlog: past fires (scheduled times) for which the leader has not yet committed an outcome.
 
-They are a list of spans, each with the definition that applied then, and are decided oldest first, in portions that fit
-a commit."""
+A backlog comes from downtime (see `Sweep`), or from an edit that the leader saw late. It is a list of time spans, each
+with the definition that applied then, and is decided oldest first, in portions that fit into a commit. The adopted
+definition is the one that the leader has scheduled by so far."""
 
 from __future__ import annotations
 
@@ -18,6 +19,7 @@ from dkronpy.core.planner.step import Decision
 from dkronpy.core.planner.timing.exclusions import Exclusions, among
 from dkronpy.core.planner.timing.fires import ON_TIME, count_fires, next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule, env_at
+from dkronpy.core.values.units import TimeNs
 
 SINGLE = 1000
 """How many of a job's newest missed fires get a record each. Older ones share a record."""
@@ -27,73 +29,73 @@ MAX_WALK = 3000
 
 @dataclass(frozen=True, slots=True)
 class Settled:
-    """The fires that were decided before the leader saw an edit: those of `schedule`, from the adopted definition
-    `job`, in (after, until], and `earlier` ones of the definitions before that. If a newer definition has a fire at the
-    same time, it is the same fire."""
+    """The fires that the leader decided before it saw an edit, and that the new definition must not repeat. They are
+    the fires of the adopted `job` and its `schedule` in (after, until], and the `earlier` fires of older
+    definitions."""
 
     job: Job | None = None
     schedule: Schedule | None = None
-    after: int = 0
-    until: int = 0
-    owed: tuple[tuple[int, int], ...] = ()
+    after: TimeNs = 0
+    until: TimeNs = 0
+    owed: tuple[tuple[TimeNs, TimeNs], ...] = ()
     """Ranges (after, until] that a sweep has not decided yet."""
-    earlier: frozenset[int] = frozenset()
-    early: Sequence[int] = ()
+    earlier: frozenset[TimeNs] = frozenset()
+    early: Sequence[TimeNs] = ()
     """Fires that ran before they were due, oldest first."""
 
-    def has(self, fire: int) -> bool:
+    def has(self, fire: TimeNs) -> bool:
         """Return whether a fire at this time is decided."""
-        return fire in self.earlier or among(self.early, fire) or self._next(fire - 1) == fire
+        return fire in self.earlier or among(self.early, fire) or self._next_decided(fire - 1) == fire
 
-    def since(self, time: int) -> tuple[int, ...]:
+    def since(self, time: TimeNs) -> tuple[TimeNs, ...]:
         """Return the decided fires after a time, oldest first."""
         fires = {fire for fire in self.earlier if fire > time}
-        fire = self._next(time)
+        fire = self._next_decided(time)
         while fire is not None:
             fires.add(fire)
-            fire = self._next(fire)
+            fire = self._next_decided(fire)
         return tuple(sorted(fires))
 
-    def any_in(self, after: int, until: int) -> bool:
+    def any_in(self, after: TimeNs, until: TimeNs) -> bool:
         """Return whether any fire in (after, until] is decided."""
-        fire, place = self._next(after), bisect_right(self.early, after)
+        fire, index = self._next_decided(after), bisect_right(self.early, after)
         return (
             (fire is not None and fire <= until)
-            or (place < len(self.early) and self.early[place] <= until)
+            or (index < len(self.early) and self.early[index] <= until)
             or any(after < other <= until for other in self.earlier)
         )
 
-    def _next(self, after: int) -> int | None:
+    def _next_decided(self, after: TimeNs) -> TimeNs | None:
         """Return the first decided fire of the adopted definition after a time."""
         if self.job is None or self.schedule is None:
             return None
         position = max(after, self.after)
         while (fire := next_fire(self.job, self.schedule, position)) is not None and fire <= self.until:
-            owed = [high for low, high in self.owed if low < fire <= high]
-            if not owed:
+            range_ends = [high for low, high in self.owed if low < fire <= high]
+            if not range_ends:
                 return fire
-            position = max(owed)
+            position = max(range_ends)
         return None
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A time span (after, until] in which a job owes its fires, except those that are `settled`."""
+    """A time span (after, until] in which a job's fires have yet to be decided, except the `already_decided` ones."""
 
     job: Job
     schedule: Schedule
-    after: int
-    until: int
+    after: TimeNs
+    until: TimeNs
     settled: Settled | None = None
 
 
-def definitions(adopted: Job | None, edits: Sequence[Edit]) -> list[tuple[int, Job | None]]:
-    """Return each definition with the time (ns) from which it applies: the adopted one, then each edit."""
+def definitions(adopted: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
+    """Return each definition with the time from which it applies: the adopted one, then each edit."""
     since = 0 if adopted is None else adopted.since
     return [(since, adopted), *((edit.since, edit.job) for edit in edits)]
 
 
-def edit_in_force(edits: Sequence[Edit], start: int, at: int, end: int) -> tuple[Edit | None, int | None]:
+def edit_in_force(edits: Sequence[Edit], start: TimeNs, at: TimeNs, end: TimeNs) -> tuple[Edit | None, TimeNs | None]:
     """Return the edit whose definition applied at `at`, and its first fire in [start, end), which includes `at`.
     `edits` are oldest first.
 
@@ -113,15 +115,15 @@ def edit_in_force(edits: Sequence[Edit], start: int, at: int, end: int) -> tuple
     return newest, None
 
 
-def fire_between(job: Job | None, after: int, before: int) -> int | None:
-    """Return the first fire of a definition between two times (ns), if any."""
+def fire_between(job: Job | None, after: TimeNs, before: TimeNs) -> TimeNs | None:
+    """Return the first fire of a definition between two times, if any."""
     schedule = None if job is None else readable_schedule(job)
     fire = None if job is None or schedule is None else next_fire(job, schedule, after)
     return fire if fire is not None and fire < before else None
 
 
-def is_decided(cursor: Cursor, state: JobState, job: Job, fire: int) -> bool:
-    """Return whether the leader has decided this fire of the definition `job`. It has if it schedules by this
+def is_decided(cursor: Cursor, state: JobState, job: Job, fire: TimeNs) -> bool:
+    """Return whether the leader has decided this fire of the definition `job`. That is the case if it has adopted the
     definition, and the fire is behind the cursor but not in a sweep."""
     if fire <= state.decided:
         return True
@@ -129,15 +131,15 @@ def is_decided(cursor: Cursor, state: JobState, job: Job, fire: int) -> bool:
     return state.adopted >= job.since and fire <= cursor.after(job.name) and not in_sweep
 
 
-def owed_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[tuple[int, int]]:
-    """Return the ranges (after, until] in which the job still owes fires, behind the cursor or up to its newest
-    edit."""
+def owed_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[Edit]) -> list[tuple[TimeNs, TimeNs]]:
+    """Return the ranges (after, until] of the job's undecided fires, up to the cursor or to its newest edit."""
+    # At the start of a sweep, the jobs up to `sweep.job` were decided and the others were not.
     sweeps = ((sweep.start if name <= sweep.job else sweep.start - 1, sweep.to) for sweep in cursor.sweeps)
     ranges = [(max(start, state.decided), to) for start, to in sweeps]
     if unadopted:
-        behind = cursor.after(name)
-        ranges.append((min(unadopted[0].since, behind), max(unadopted[-1].since, behind)))
-    merged: list[tuple[int, int]] = []
+        cursor_time = cursor.after(name)
+        ranges.append((min(unadopted[0].since, cursor_time), max(unadopted[-1].since, cursor_time)))
+    merged: list[tuple[TimeNs, TimeNs]] = []
     floor = 0 if state.adopting is None else state.adopting.decided
     for after, until in sorted(ranges):
         floor = max(floor, after)
@@ -147,22 +149,26 @@ def owed_ranges(name: str, cursor: Cursor, state: JobState, unadopted: Sequence[
     return merged
 
 
-def cut(ranges: Sequence[tuple[int, int]], held: Sequence[tuple[int, Job | None]]) -> list[tuple[Job, int, int]]:
+def cut(
+    ranges: Sequence[tuple[TimeNs, TimeNs]], timeline: Sequence[tuple[TimeNs, Job | None]]
+) -> list[tuple[Job, TimeNs, TimeNs]]:
     """Split the ranges where the definition changes, and drop the parts without a definition."""
-    parts: list[tuple[Job, int, int]] = []
+    parts: list[tuple[Job, TimeNs, TimeNs]] = []
     for after, until in ranges:
-        for index, (start, job) in enumerate(held):
-            end = held[index + 1][0] if index + 1 < len(held) else until
+        for index, (start, job) in enumerate(timeline):
+            end = timeline[index + 1][0] if index + 1 < len(timeline) else until
             low, high = max(after, start), min(until, end)
             if job is not None and low < high:
                 parts.append((job, low, high))
     return parts
 
 
-def decide(span: Span, now: int, pause: Pause | None, exclusions: Exclusions, limit: int) -> tuple[list[Decision], int]:
+def decide(
+    span: Span, now: TimeNs, pause: Pause | None, exclusions: Exclusions, limit: int
+) -> tuple[list[Decision], TimeNs]:
     """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it."""
     decisions: list[Decision] = []
-    position, single = span.after, 0
+    position, individual_until = span.after, 0
     while len(decisions) < limit:
         fire = next_fire(span.job, span.schedule, position)
         if fire is None or fire > span.until:
@@ -170,81 +176,82 @@ def decide(span: Span, now: int, pause: Pause | None, exclusions: Exclusions, li
         if span.settled is not None and span.settled.has(fire):
             position = fire
             continue
-        due = _judge(span, fire, now, pause, exclusions)
-        if due.reason is not None and span.settled is None and fire > single:
-            end = _end_of_reason(span, due, now, pause, exclusions)
-            due = _share_record(span, due, end)
-            single = end if due.count == 1 else 0
-        decisions.append(due)
-        position = due.last or fire
-        if takes_long(span, due):
+        decision = _decide_fire(span, fire, now, pause, exclusions)
+        if decision.reason is not None and span.settled is None and fire > individual_until:
+            end = _end_of_reason(span, decision, now, pause, exclusions)
+            decision = _share_record(span, decision, end)
+            individual_until = end if decision.count == 1 else 0
+        decisions.append(decision)
+        position = decision.last or fire
+        if takes_long(span, decision):
             break
     return decisions, position
 
 
 def takes_long(span: Span, decision: Decision) -> bool:
-    """Whether the fires of a shared record had to be counted one by one. Then the next step decides the others."""
+    """Return whether the decision's fires were counted one by one. The caller then stops, to keep planning fast."""
     return decision.count > 1 and not span.schedule.arithmetic
 
 
-def _judge(span: Span, fire: int, now: int, pause: Pause | None, exclusions: Exclusions) -> Decision:
+def _decide_fire(span: Span, fire: TimeNs, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> Decision:
     reason, obstacle = exclusions.verdict(span.job, span.schedule, fire, now, pause)
     env = env_at(span.schedule, fire) if reason is None else {}
     return Decision(span.job, fire, reason=reason, obstacle=obstacle, env=env)
 
 
-def _share_record(span: Span, due: Decision, end: int) -> Decision:
-    """Let a fire that can't run share its record with later ones that can't run for the same reason, which applies up
-    to `end`, except the newest `SINGLE` of them."""
+def _share_record(span: Span, decision: Decision, end: TimeNs) -> Decision:
+    """Extend the decision on a fire that can't run to the later fires up to `end`, so that they share one record. The
+    newest `INDIVIDUAL_MISSED_RECORDS` fires are left out."""
     if not span.schedule.arithmetic:
-        return _share_counted(span, due, end)
-    total = count_fires(span.job, span.schedule, due.fire - 1, end)
+        return _share_counted(span, decision, end)
+    total = count_fires(span.job, span.schedule, decision.fire - 1, end)
     if total <= SINGLE + 1:
-        return due
+        return decision
     count = total - SINGLE
-    last = _bisect(lambda time: count_fires(span.job, span.schedule, due.fire - 1, time) >= count, due.fire, end)
-    return msgspec.structs.replace(due, last=last, count=count)
+    last = _bisect(
+        lambda time: count_fires(span.job, span.schedule, decision.fire - 1, time) >= count, decision.fire, end
+    )
+    return msgspec.structs.replace(decision, last=last, count=count)
 
 
-def _share_counted(span: Span, due: Decision, end: int) -> Decision:
-    """Like `_share_record`, for a schedule whose fires have to be counted one by one, up to `MAX_WALK` of them."""
-    fires = [due.fire]
+def _share_counted(span: Span, decision: Decision, end: TimeNs) -> Decision:
+    """Do the same as `_share_record` for a schedule whose fires have to be counted one by one."""
+    fires = [decision.fire]
     while len(fires) < MAX_WALK:
         fire = next_fire(span.job, span.schedule, fires[-1])
         if fire is None or fire > end:
             break
         fires.append(fire)
     count = len(fires) - SINGLE
-    return due if count <= 1 else msgspec.structs.replace(due, last=fires[count - 1], count=count)
+    return decision if count <= 1 else msgspec.structs.replace(decision, last=fires[count - 1], count=count)
 
 
-def _bisect(holds: Callable[[int], bool], low: int, high: int) -> int:
-    """Return the smallest time in [low, high] for which `holds` is true. It must be true for `high`, and stay true once
-    it is."""
+def _bisect(predicate: Callable[[TimeNs], bool], low: TimeNs, high: TimeNs) -> TimeNs:
+    """Return the first time in [low, high] from which on the predicate is true. It must be true for `high`."""
     while low < high:
         middle = (low + high) // 2
-        if holds(middle):
+        if predicate(middle):
             high = middle
         else:
             low = middle + 1
     return low
 
 
-def _end_of_reason(span: Span, due: Decision, now: int, pause: Pause | None, exclusions: Exclusions) -> int:
+def _end_of_reason(span: Span, decision: Decision, now: TimeNs, pause: Pause | None, exclusions: Exclusions) -> TimeNs:
     """Return a time up to which this fire's reason applies to all later fires, too."""
     end = span.until
-    if due.reason is Reason.PAUSED:
+    if decision.reason is Reason.PAUSED:
         return min(end, pause.until) if pause is not None and pause.until else end
-    if pause is not None and pause.since >= due.fire:
+    if pause is not None and pause.since >= decision.fire:
         end = min(end, pause.since)
-    if due.reason is Reason.EXCLUDED:
-        excluded = exclusions.at(due.job, due.fire)
-        return due.fire if excluded is None else min(end, excluded.until - 1)
-    change = exclusions.change(due.job, due.fire)
+    if decision.reason is Reason.EXCLUDED:
+        excluded = exclusions.at(decision.job, decision.fire)
+        return decision.fire if excluded is None else min(end, excluded.until - 1)
+    change = exclusions.change(decision.job, decision.fire)
     if change is not None:
         end = min(end, change - 1)
-    if due.reason is Reason.OUTSIDE_WINDOW:
+    if decision.reason is Reason.OUTSIDE_WINDOW:
         return min(end, now - span.job.catchup.window - 1)
-    if due.reason in (Reason.SUPERSEDED, Reason.NOT_WANTED):
-        return min(end, now - ON_TIME)  # the newest may not be superseded, but it never shares a record
-    return due.fire
+    if decision.reason in (Reason.SUPERSEDED, Reason.NOT_WANTED):
+        return min(end, now - ON_TIME)  # The newest fire may not be superseded, but it never shares a record.
+    return decision.fire

@@ -1,4 +1,4 @@
-"""Calendars as users write and read them."""
+"""Validates and summarizes calendars for the API. A calendar is a named set of times at which jobs do not run."""
 
 from __future__ import annotations
 
@@ -14,62 +14,60 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.ical_text import shortened
 from dkronpy.core.schedule.spans import Spans, holiday_days, public_holidays
 from dkronpy.core.schedule.zones import Zone
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import DAY, SECOND, TimeNs
 
 # ---- Prepares calendars that users write for storage, and reports what their events exclude.
 
 YEARS_AHEAD: Final = 20
 """For how many years ahead public holidays are computed when a calendar is written."""
 MAX_TEXT: Final = 95_000
-"""The most bytes of a stored iCalendar text, as JSON. So a record has room for the calendar before a change, too."""
+"""This leaves room in a calendar's record for its previous revision."""
 MAX_CALENDAR: Final = 190_000
-"""The most bytes of a stored calendar."""
 MAX_SHOWN: Final = 3
-"""How many of the next events are shown."""
 
 
-def prepared(calendar: Calendar, now: int) -> Calendar:
+def prepared(calendar: Calendar, now: TimeNs) -> Calendar:
     """Return the calendar as servers store it: with the dates of its public holidays, starting with the year before
-    `now` (ns). A long iCalendar text keeps only what says when its events are.
+    `now`. A long iCalendar text keeps only what says when its events are.
 
     Raises ScheduleError if any part of the calendar is invalid."""
     year = datetime.fromtimestamp(now // SECOND, UTC).year
     days = holiday_days(calendar.holidays, range(year - 1, year + YEARS_AHEAD)) if calendar.holidays else ()
     calendar = msgspec.structs.replace(calendar, holiday_days=days)
-    calendar_spans(calendar, "")
-    if _size(calendar.icalendar) > MAX_TEXT:
+    calendar_spans(calendar, "")  # Only called to validate the calendar.
+    if _json_size(calendar.icalendar) > MAX_TEXT:
         calendar = msgspec.structs.replace(calendar, icalendar=shortened(calendar.icalendar))
-        if (size := _size(calendar.icalendar)) > MAX_TEXT:
+        if (size := _json_size(calendar.icalendar)) > MAX_TEXT:
             raise ScheduleError(
                 f"the times of the events take {size // 1000} kB, but at most {MAX_TEXT // 1000} kB are stored: remove "
                 "old events, or split the file into several calendars",
                 "icalendar",
             )
-    if _size(calendar) > MAX_CALENDAR:
+    if _json_size(calendar) > MAX_CALENDAR:
         raise ScheduleError(f"the calendar is larger than {MAX_CALENDAR // 1000} kB: split it into several", "")
     return calendar
 
 
-def _size(value: object) -> int:
+def _json_size(value: object) -> int:
     return len(msgspec.json.encode(value))
 
 
-def coverage(calendar: Calendar, now: int) -> tuple[dict[str, Any], list[str]]:
-    """Return the number of events in a calendar and those that begin next after `now` (ns), as JSON values. Also return
+def coverage(calendar: Calendar, now: TimeNs) -> tuple[dict[str, Any], list[str]]:
+    """Return the number of events in a calendar and those that begin next after `now`, as JSON values. Also return
     warnings if the events exclude less than the user may expect."""
-    where = calendar_zone(calendar, "")
+    zone = calendar_zone(calendar, "")
     events = calendar_events(calendar, "")
-    following: list[tuple[int, int, str]] = []
+    upcoming: list[tuple[TimeNs, TimeNs, str]] = []
     running = False
     for event in events.covering:
         running = running or any(span.until(now) is not None for span in event.spans)
         if starts := [start for span in event.spans if (start := span.change(now)) is not None]:
             start = min(starts)
-            following.append((start, max(span.until(start) or start for span in event.spans), event.summary))
+            upcoming.append((start, max(span.until(start) or start for span in event.spans), event.summary))
     warnings: list[str] = []
     if not events.covering:
         warnings.append("no event excludes anything: each one is cancelled, marked as free time, or has no duration")
-    elif not following and not running:
+    elif not upcoming and not running:
         warnings.append("all events have ended, so they exclude nothing: load a newer file")
     if events.free_days:
         warnings.append(
@@ -77,49 +75,47 @@ def coverage(calendar: Calendar, now: int) -> tuple[dict[str, Any], list[str]]:
             f"{events.free_days} of them. To exclude them, remove the mark or load them as a separate calendar"
         )
     shown = [
-        {"start": where.at(start).isoformat(), "end": where.at(end).isoformat(), "summary": summary}
-        for start, end, summary in sorted(following)[:MAX_SHOWN]
+        {"start": zone.at(start).isoformat(), "end": zone.at(end).isoformat(), "summary": summary}
+        for start, end, summary in sorted(upcoming)[:MAX_SHOWN]
     ]
     return {"count": len(events.covering), "next": shown}, warnings
 
 
 # ---- Lists the times that a calendar excludes, with the names of their holidays and events.
 
-AHEAD: Final = 366 * 86_400 * SECOND
-"""How far ahead (ns) times are listed."""
+AHEAD: Final = 366 * DAY
 MAX_STEPS: Final = 10_000
-"""How many spans a search looks at before it gives up."""
 
 
 class ExcludedTime(msgspec.Struct, frozen=True, gc=False):
-    """A time without interruption, on the calendar's clock. `summary` names its holidays and events, if they have
-    names."""
+    """An uninterrupted period, in the calendar's time zone. `summary` names its holidays and events."""
 
     start: str
     end: str
     summary: str
 
 
-def excluded_times(calendar: Calendar, now: int, count: int) -> tuple[str, list[ExcludedTime]]:
-    """Return the calendar's time zone, and the first `count` times of the coming year that it excludes. A time that has
-    begun by `now` (ns) is included, and shown from today on.
+def excluded_times(calendar: Calendar, now: TimeNs, count: int) -> tuple[str, list[ExcludedTime]]:
+    """Return the calendar's time zone, and the first `count` periods of the coming year that it excludes. A period that
+    has already begun is shown from today on.
 
     A calendar without a time zone is shown in the cluster's. Raises ScheduleError if it can't be read."""
-    where = calendar_zone(calendar, "")
-    today = where.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
+    zone = calendar_zone(calendar, "")
+    today = zone.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
     begin = round(today.timestamp()) * SECOND
-    names = _Names(calendar, where, today.year)
+    names = _EventNames(calendar, zone, today.year)
     excluded: list[ExcludedTime] = []
-    for start, end in _joined(calendar_spans(calendar, ""), begin, now + AHEAD):
+    for start, end in _merge_spans(calendar_spans(calendar, ""), begin, now + AHEAD):
         if len(excluded) == count:
             break
         if end > now:
-            excluded.append(ExcludedTime(where.at(start).isoformat(), where.at(end).isoformat(), names.of(start, end)))
-    return where.name, excluded
+            summary = names.between(start, end)
+            excluded.append(ExcludedTime(zone.at(start).isoformat(), zone.at(end).isoformat(), summary))
+    return zone.name, excluded
 
 
-def _joined(spans: tuple[Spans, ...], after: int, before: int) -> Iterator[tuple[int, int]]:
-    """Yield the (start, end) of each time that any of the spans covers and that begins in [after, before)."""
+def _merge_spans(spans: tuple[Spans, ...], after: TimeNs, before: TimeNs) -> Iterator[tuple[TimeNs, TimeNs]]:
+    """Yield the (start, end) of each period that any of the spans covers and that begins in [after, before)."""
     time, start = after, after
     for _ in range(MAX_STEPS):
         if time >= before:
@@ -138,23 +134,23 @@ def _joined(spans: tuple[Spans, ...], after: int, before: int) -> Iterator[tuple
         yield start, time
 
 
-class _Names:
+class _EventNames:
     """The names of a calendar's holidays and events."""
 
-    def __init__(self, calendar: Calendar, where: Zone, year: int) -> None:
-        self._where = where
+    def __init__(self, calendar: Calendar, zone: Zone, year: int) -> None:
+        self._zone = zone
         self._holidays = public_holidays(calendar.holidays, range(year, year + 2)) if calendar.holidays else {}
         self._events = calendar_events(calendar, "").covering if calendar.icalendar else ()
 
-    def of(self, start: int, end: int) -> str:
-        """Return the names of what lies between two times (ns), separated by commas."""
-        first, last = (self._where.at(time).date() for time in (start, end - 1))
-        days = (first + timedelta(each) for each in range((last - first).days + 1))
+    def between(self, start: TimeNs, end: TimeNs) -> str:
+        """Return the names of the holidays and events between two times, separated by commas."""
+        first, last = (self._zone.at(time).date() for time in (start, end - 1))
+        days = (first + timedelta(offset) for offset in range((last - first).days + 1))
         names = [name for day in days if (name := self._holidays.get(day.isoformat()))]
-        names += [event.summary for event in self._events if event.summary and _touches(event.spans, start, end)]
+        names += [event.summary for event in self._events if event.summary and _overlaps(event.spans, start, end)]
         return ", ".join(dict.fromkeys(names))
 
 
-def _touches(spans: Iterable[Spans], start: int, end: int) -> bool:
-    """Whether any of the spans covers a part of [start, end)."""
+def _overlaps(spans: Iterable[Spans], start: TimeNs, end: TimeNs) -> bool:
+    """Return whether any of the spans covers a part of [start, end)."""
     return any(span.until(start) is not None or (span.change(start) or end) < end for span in spans)

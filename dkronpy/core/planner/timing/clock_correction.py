@@ -1,7 +1,8 @@
 """Corrects what a leader decided while its clock was ahead.
 
-Such a leader decided fires that are not due yet. Those that ran are remembered and do not run again. The records of the
-others are deleted, so that they are decided again when they are due. No other stored time stays in the future."""
+Such a leader has handled fires (scheduled times) that are not due yet, and has moved the cursor, which marks its
+progress, into the future. The cursor is set back. Fires that ran are remembered, so that they do not run again. The
+records of the other fires are deleted, so that they are decided again. No other stored time stays in the future."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ import msgspec
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.job import Early, Edit, Job, JobState
 from dkronpy.core.model.nodes.order import Key
-from dkronpy.core.model.records import Cursor, Pause, Sweep
+from dkronpy.core.model.records import Cursor, Pause, merge_ranges
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.model.runs.figures import RunMark
 from dkronpy.core.planner.run import Run
@@ -22,17 +23,15 @@ from dkronpy.core.planner.timing.backlog import cut
 from dkronpy.core.planner.timing.exclusions import early_fires, pack
 from dkronpy.core.planner.timing.fires import compiled, count_fires, next_fire
 from dkronpy.core.schedule import ScheduleError
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 TOLERANCE = 2 * SECOND
-"""The largest difference (ns) between clocks that count as equal. The leader just waits for times that are no further
-ahead."""
+"""Clocks that differ by no more than this count as equal. The leader just waits for such a time to arrive."""
 MARGIN = 60 * SECOND
-"""How far (ns) before the present the cursor is set back, because some time has passed since the clock was
-corrected."""
+"""How far before the present the cursor is set back, because some time has passed since the clock was corrected."""
 MAX_EARLY = 1_000_000
 """How many early fires of a job are remembered: twelve days of a job that runs every second."""
-_BETWEEN_RUNS = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
+_OVERLAP_REASONS = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
 """Reasons for skipping fires while others run. A record for several skipped fires may cover some that ran."""
 
 
@@ -41,8 +40,8 @@ class Correction:
     """The changes to one job: its state, its runs in the store and its records in the history (None: deleted)."""
 
     state: JobState
-    runs: dict[int, Run | None] = field(default_factory=dict[int, Run | None])
-    records: dict[Key, Execution | None] = field(default_factory=dict[Key, Execution | None])
+    runs: dict[int, Run | None] = field(default_factory=dict)
+    records: dict[Key, Execution | None] = field(default_factory=dict)
     early: int = 0
     """The number of fires that ran before they were due."""
 
@@ -50,123 +49,120 @@ class Correction:
 def correct_job(
     name: str,
     state: JobState,
-    held: Sequence[tuple[int, Job | None]],
+    timeline: Sequence[tuple[TimeNs, Job | None]],
     runs: Iterable[Run],
     records: Iterable[Execution],
     cursor: Cursor,
-    now: int,
+    now: TimeNs,
 ) -> Correction:
-    """Return the changes to one job for a cursor that is set back to just before `now`. `held` has the adopted
-    definitions and the time from which each applied, `runs` those in the store, and `records` those in the history that
-    reach beyond `rewound(now)`."""
-    correction, back = Correction(state), rewound(now)
-    idle: list[tuple[int, int]] = []
-    # A sweep may still owe fires that ran early and are due by now, so everything known is kept.
-    ran = {*early_fires(state), *(fire for fire in state.settled if fire >= back)}
+    """Return the changes to one job for a cursor that is set back to just before `now`. `timeline` has the job's
+    definitions with the time from which each applied. `runs` are its runs in the store, and `records` its executions in
+    the history that reach beyond `rewind_time(now)`."""
+    correction, rewind_to = Correction(state), rewound(now)
+    skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
+    # A backlog may still include fires that ran early and are due by now, so no known early fire is dropped.
+    ran = {*early_fires(state), *(fire for fire in state.settled if fire >= rewind_to)}
     for run in runs:
-        changed = _correct_run(run, held, back, now)
+        changed = _correct_run(run, timeline, rewind_to, now)
         if changed is not run:
             correction.runs[run.group] = changed
         for execution in run.executions.values():
-            _sort(execution, idle, ran, back, now)
+            _classify_record(execution, skipped_ranges, ran, rewind_to, now)
     for record in records:
-        _sort(record, idle, ran, back, now)
-        if _is_wrong(record, back, now):
-            correction.records[record.key] = _shorten(record, held, back)
+        _classify_record(record, skipped_ranges, ran, rewind_to, now)
+        if _is_wrong(record, rewind_to, now):
+            correction.records[record.key] = _shorten(record, timeline, rewind_to)
     early = state.early
-    if early is None or early.commit != cursor.commit:  # otherwise they are known, and some records already deleted
-        owed = ((max(sweep.start, state.decided) + 1, sweep.to) for sweep in cursor.sweeps)
-        ran.update(_decided(held, back - 1, cursor.after(name), [*idle, *owed]))
-        known = ran or idle or any(since > now for since, _ in held)
-        early = Early(cursor.commit, now, pack(sorted(ran)[:MAX_EARLY])) if known else None
+    # An interrupted correction has already stored the early fires, and deleted some records that they are derived from.
+    if early is None or early.commit != cursor.commit:
+        undecided = ((max(sweep.start, state.decided) + 1, sweep.to) for sweep in cursor.sweeps)
+        ran.update(_fires_that_ran(timeline, rewind_to - 1, cursor.after(name), [*skipped_ranges, *undecided]))
+        is_affected = ran or skipped_ranges or any(since > now for since, _ in timeline)
+        early = Early(cursor.commit, now, pack(sorted(ran)[:MAX_EARLY])) if is_affected else None
         correction.early = sum(fire > now for fire in ran)
     correction.state = _correct_state(msgspec.structs.replace(state, early=early), now)
     return correction
 
 
-def correction_time(cursor: Cursor, states: Iterable[JobState], written: Iterable[int], now: int) -> int | None:
-    """Return the time (ns) to which everything in the future has to be moved back, or None if nothing lies in the
-    future. `written` has the times from which definitions apply. A correction that has begun keeps its own time,
-    whatever the clock says now."""
+def correction_time(
+    cursor: Cursor, states: Iterable[JobState], edit_times: Iterable[TimeNs], now: TimeNs
+) -> TimeNs | None:
+    """Return the time to which everything in the future has to be moved back, or None if nothing lies in the future. A
+    correction that has begun keeps its own time, whatever the clock says now."""
     begun = (state.early.back for state in states if state.early is not None and state.early.commit == cursor.commit)
-    back = min(begun, default=None)
-    if back is not None:
-        return back
-    return now if max(cursor.time, *written, 0) > now + TOLERANCE else None
+    rewind_to = min(begun, default=None)
+    if rewind_to is not None:
+        return rewind_to
+    return now if max(cursor.time, *edit_times, 0) > now + TOLERANCE else None
 
 
-def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> list[tuple[int, Job | None]]:
-    """Return the adopted definitions with the time (ns) from which each applied. `edits` may be left out if the newest
-    one is adopted."""
+def adopted_definitions(state: JobState, job: Job | None, edits: Sequence[Edit]) -> list[tuple[TimeNs, Job | None]]:
+    """Return the definitions that the leader has scheduled by, with the time from which each applied. `edits` may be
+    empty if the leader already uses the newest definition."""
     if job is not None and not edits:
         return [(job.since, job)]
     return [(edit.since, edit.job) for edit in edits if edit.since <= state.adopted]
 
 
-def _is_wrong(execution: Execution, back: int, now: int) -> bool:
-    """Whether a record is wrong because of the clock: it says that a scheduled fire did not run or is waiting although
-    it is not due yet, or that it was missed since `back`."""
+def _is_wrong(execution: Execution, rewind_to: TimeNs, now: TimeNs) -> bool:
+    """Return whether the wrong clock caused this record: it says that a fire which is not due yet waits or did not run,
+    or that a fire was missed since `rewind_to`."""
     if execution.trigger is not Trigger.SCHEDULE or (execution.state.ran and not execution.waits):
         return False
-    if execution.count > 1 and execution.reason in _BETWEEN_RUNS:
+    if execution.count > 1 and execution.reason in _OVERLAP_REASONS:
         return False
     end = max(execution.fire, execution.last)
-    return end > now or (end >= back and (execution.state is State.MISSED or execution.count > 1))
+    return end > now or (end >= rewind_to and (execution.state is State.MISSED or execution.count > 1))
 
 
-def _sort(execution: Execution, idle: list[tuple[int, int]], ran: set[int], back: int, now: int) -> None:
-    """Add a record's fires to those that have to be decided again, or to those that ran."""
-    if _is_wrong(execution, back, now):
-        idle.append((execution.fire, max(execution.last, execution.fire)))
-    elif execution.trigger is Trigger.SCHEDULE and execution.fire >= back:
+def _classify_record(
+    execution: Execution, skipped_ranges: list[tuple[TimeNs, TimeNs]], ran: set[TimeNs], rewind_to: TimeNs, now: TimeNs
+) -> None:
+    """Add a record's fires to `skipped_ranges` if they have to be decided again, or else to `ran`."""
+    if _is_wrong(execution, rewind_to, now):
+        skipped_ranges.append((execution.fire, max(execution.last, execution.fire)))
+    elif execution.trigger is Trigger.SCHEDULE and execution.fire >= rewind_to:
         ran.add(execution.fire)
 
 
-def _decided(
-    held: Sequence[tuple[int, Job | None]], after: int, until: int, idle: Iterable[tuple[int, int]]
-) -> Iterator[int]:
-    """Iterate over the fires in (after, until] outside the `idle` ranges. These ran, even if the history no longer has
-    them: a decided fire that did not run has a record that says so."""
-    ranges = _merged(idle)
+def _fires_that_ran(
+    timeline: Sequence[tuple[TimeNs, Job | None]],
+    after: TimeNs,
+    until: TimeNs,
+    skipped_ranges: Iterable[tuple[TimeNs, TimeNs]],
+) -> Iterator[TimeNs]:
+    """Yield the fires in (after, until] outside the `skipped_ranges`. They ran even if the history no longer has them,
+    because a decided fire that did not run has a record that says so."""
+    ranges = merge_ranges(skipped_ranges)
     starts = [start for start, _ in ranges]
     count = 0
-    for job, low, high in cut([(after, until)], held) if after < until else ():
+    for job, low, high in cut([(after, until)], timeline) if after < until else ():
         try:
             schedule = compiled(job)
         except ScheduleError:
             continue
         fire = next_fire(job, schedule, low)
         while fire is not None and fire <= high and count < MAX_EARLY:
-            place = bisect_right(starts, fire) - 1
-            if place >= 0 and fire <= ranges[place][1]:
-                fire = next_fire(job, schedule, ranges[place][1])
+            index = bisect_right(starts, fire) - 1
+            if index >= 0 and fire <= ranges[index][1]:
+                fire = next_fire(job, schedule, ranges[index][1])
                 continue
             count += 1
             yield fire
             fire = next_fire(job, schedule, fire)
 
 
-def _merged(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    merged: list[tuple[int, int]] = []
-    for start, end in sorted(ranges):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(end, merged[-1][1])
-        elif start <= end:
-            merged.append((start, end))
-    return merged
-
-
-def _correct_run(run: Run, held: Sequence[tuple[int, Job | None]], back: int, now: int) -> Run | None:
+def _correct_run(run: Run, timeline: Sequence[tuple[TimeNs, Job | None]], rewind_to: TimeNs, now: TimeNs) -> Run | None:
     """Return the corrected run, None if it has to be deleted, or the same object if it is correct."""
     changed: list[Execution] = []
     for execution in run.executions.values():
-        if _is_wrong(execution, back, now):
-            shortened = _shorten(execution, held, back)
+        if _is_wrong(execution, rewind_to, now):
+            shortened = _shorten(execution, timeline, rewind_to)
             if shortened is None:
                 return None
             changed.append(shortened)
         elif execution.state is State.QUEUED and execution.decided > now:
-            wait = max(execution.not_before - execution.decided, 0) if execution.not_before else 0
+            wait = max(execution.not_before - execution.decided, 0)
             until = now + wait if execution.not_before else 0
             changed.append(msgspec.structs.replace(execution, decided=now, not_before=until))
     if not changed:
@@ -177,65 +173,67 @@ def _correct_run(run: Run, held: Sequence[tuple[int, Job | None]], back: int, no
     return new
 
 
-def _shorten(record: Execution, held: Sequence[tuple[int, Job | None]], back: int) -> Execution | None:
-    """Return the record without the fires since `back`, or None if no fire is left."""
-    job = held[-1][1] if held else None
-    if record.fire >= back or job is None:
+def _shorten(record: Execution, timeline: Sequence[tuple[TimeNs, Job | None]], rewind_to: TimeNs) -> Execution | None:
+    """Return the record without the fires since `rewind_to`, or None if no fire is left."""
+    job = timeline[-1][1] if timeline else None
+    if record.fire >= rewind_to or job is None:
         return None
     try:
-        count = count_fires(job, compiled(job), record.fire - 1, back - 1)
+        count = count_fires(job, compiled(job), record.fire - 1, rewind_to - 1)
     except ScheduleError:
         return None
-    return msgspec.structs.replace(record, last=back - 1, count=max(count, 1), decided=back, finished=back)
-
-
-def _correct_state(state: JobState, now: int) -> JobState:
-    """Return the state with nothing decided since the cursor's new time."""
-    adopting, back = state.adopting, rewound(now)
     return msgspec.structs.replace(
-        without_future_runs(state, now),
-        decided=min(state.decided, back - 1),
-        adopting=adopting and msgspec.structs.replace(adopting, decided=min(adopting.decided, back - 1)),
-        settled=tuple(fire for fire in state.settled if fire < back),
+        record, last=rewind_to - 1, count=max(count, 1), decided=rewind_to, finished=rewind_to
     )
 
 
-def without_future_runs(state: JobState, now: int) -> JobState:
+def _correct_state(state: JobState, now: TimeNs) -> JobState:
+    """Return the state with nothing decided since the cursor's new time."""
+    adopting, rewind_to = state.adopting, rewound(now)
+    return msgspec.structs.replace(
+        without_future_runs(state, now),
+        decided=min(state.decided, rewind_to - 1),
+        adopting=adopting and msgspec.structs.replace(adopting, decided=min(adopting.decided, rewind_to - 1)),
+        settled=tuple(fire for fire in state.settled if fire < rewind_to),
+    )
+
+
+def without_future_runs(state: JobState, now: TimeNs) -> JobState:
     """Return the state with every run that lies in the future moved to now."""
     return msgspec.structs.replace(
         state,
-        last_success=_at_most(state.last_success, now),
-        last_error=_at_most(state.last_error, now),
-        last_good=_mark(state.last_good, now),
-        last_bad=_mark(state.last_bad, now),
+        last_success=_clamp(state.last_success, now),
+        last_error=_clamp(state.last_error, now),
+        last_good=_clamp_summary(state.last_good, now),
+        last_bad=_clamp_summary(state.last_bad, now),
         status_group=min(state.status_group, now),
         met=tuple(msgspec.structs.replace(run, at=min(run.at, now)) for run in state.met),
     )
 
 
-def _at_most(time: int | None, now: int) -> int | None:
+def _clamp(time: TimeNs | None, now: TimeNs) -> TimeNs | None:
     return None if time is None else min(time, now)
 
 
-def _mark(mark: RunMark | None, now: int) -> RunMark | None:
-    return None if mark is None or mark.finished <= now else msgspec.structs.replace(mark, finished=now)
+def _clamp_summary(summary: RunMark | None, now: TimeNs) -> RunMark | None:
+    return None if summary is None or summary.finished <= now else msgspec.structs.replace(summary, finished=now)
 
 
-def corrected_edits(edits: Sequence[Edit], now: int) -> Mapping[int, Edit]:
+def corrected_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
     """Return the edits that lie in the future, by their old `since`. They apply from `now` on, in the same order."""
     future = [edit for edit in edits if edit.since > now]
     before = max((edit.since for edit in edits if edit.since <= now), default=0)
-    corrected: dict[int, Edit] = {}
+    corrected: dict[TimeNs, Edit] = {}
     for number, edit in enumerate(future):
         since = max(before + 1, now - len(future) + 1 + number)
         before = since
         corrected[edit.since] = msgspec.structs.replace(
-            edit, since=since, job=edit.job and _since(edit.job, since, now)
+            edit, since=since, job=edit.job and _with_since(edit.job, since, now)
         )
     return corrected
 
 
-def with_revision(state: JobState, old: int, new: int) -> JobState:
+def with_revision(state: JobState, old: TimeNs, new: TimeNs) -> JobState:
     """Return the state for a revision whose `since` changes from `old` to `new`."""
     adopting = state.adopting
     if adopting is not None and adopting.since == old:
@@ -245,30 +243,25 @@ def with_revision(state: JobState, old: int, new: int) -> JobState:
     return msgspec.structs.replace(state, adopted=new) if state.adopted == old else state
 
 
-def _since(job: Job, since: int, now: int) -> Job:
+def _with_since(job: Job, since: TimeNs, now: TimeNs) -> Job:
     return msgspec.structs.replace(job, since=since, created=since if job.created > now else job.created)
 
 
-def rewound(now: int) -> int:
-    """Return the time (ns) from which fires are decided again."""
+def rewound(now: TimeNs) -> TimeNs:
+    """Return the time from which fires are decided again."""
     return now - MARGIN
 
 
-def rewound_cursor(cursor: Cursor, now: int) -> Cursor:
-    """Return the cursor for the time when all jobs are correct: every earlier fire is decided, except those that sweeps
-    owe."""
-    back = rewound(now)
-    if cursor.time < back:
+def rewound_cursor(cursor: Cursor, now: TimeNs) -> Cursor:
+    """Return the cursor to store after all jobs were corrected. Its backlogs (sweeps) end before its new time."""
+    rewind_to = rewound(now)
+    if cursor.time < rewind_to:
         return msgspec.structs.replace(cursor, commit=cursor.commit + 1)
-    sweeps = (msgspec.structs.replace(sweep, to=min(sweep.to, back - 1)) for sweep in cursor.sweeps)
-    return Cursor(back, "", cursor.commit + 1, tuple(filter(_owes, sweeps)))
+    sweeps = (msgspec.structs.replace(sweep, to=min(sweep.to, rewind_to - 1)) for sweep in cursor.sweeps)
+    return Cursor(rewind_to, "", cursor.commit + 1, tuple(sweep for sweep in sweeps if sweep.start <= sweep.to))
 
 
-def _owes(sweep: Sweep) -> bool:
-    return sweep.start <= sweep.to
-
-
-def corrected_calendar(record: CalendarRecord, now: int) -> CalendarRecord:
+def corrected_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:
     """Return the calendar with revisions that lie in the future applying from now on, in the same order."""
     revisions = [revision for revision in record.revisions if revision.since <= now]
     for revision in record.revisions[len(revisions) :]:
@@ -277,6 +270,6 @@ def corrected_calendar(record: CalendarRecord, now: int) -> CalendarRecord:
     return CalendarRecord(tuple(revisions))
 
 
-def corrected_pause(pause: Pause, now: int) -> Pause:
+def corrected_pause(pause: Pause, now: TimeNs) -> Pause:
     """Return the pause with a beginning or end that lies in the future moved to now."""
     return msgspec.structs.replace(pause, since=min(pause.since, now), until=min(pause.until, now))

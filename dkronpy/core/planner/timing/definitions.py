@@ -1,4 +1,7 @@
-"""The job definitions that the leader schedules by, the edits it has not adopted yet, and the past fires they owe."""
+"""The job definitions that the leader schedules by, and the edits that it has yet to adopt (switch to).
+
+A fire is a time at which a job is due, and the cursor marks up to which fire the leader has decided. Before the leader
+adopts an edit, it must decide the job's backlog: its past fires that have no outcome yet."""
 
 from __future__ import annotations
 
@@ -16,22 +19,22 @@ from dkronpy.core.planner.timing.exclusions import early_fires
 from dkronpy.core.planner.timing.fires import Timeline, compiled, next_fire
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.zones import default_zone
+from dkronpy.core.values.units import TimeNs
 
 log = logging.getLogger(__name__)
 
-_NEW = JobState()
+_EMPTY_STATE = JobState()
 
 
 class Backlog(msgspec.Struct):
-    """A job that owes past fires. `adopted` is the definition that was in force before the `edits`."""
+    """A job with undecided past fires or unadopted edits. `adopted` is its definition before the `edits`."""
 
     adopted: Job | None
     edits: list[Edit]
 
 
 class Definitions:
-    """The jobs as the leader schedules them. `cursor` and `states` are as in the store, plus the step that is being
-    committed."""
+    """The jobs as the leader schedules them. `cursor` and `states` already include the commit that is under way."""
 
     def __init__(self, cursor: Cursor, states: Mapping[str, JobState]) -> None:
         self.cursor = cursor
@@ -50,19 +53,19 @@ class Definitions:
 
     def state(self, name: str) -> JobState:
         """Return the job's state, or an empty one."""
-        return self.states.get(name, _NEW)
+        return self.states.get(name, _EMPTY_STATE)
 
     def current(self, name: str) -> Job | None:
         """Return the definition that applies now, even if it still waits for its adoption."""
         return self.backlogs[name].edits[-1].job if self.is_edited(name) else self.jobs.get(name)
 
     def is_edited(self, name: str) -> bool:
-        """Whether an edit of the job applies now and waits for its adoption."""
+        """Return whether an edit of the job applies now and waits for its adoption."""
         return name in self.backlogs and len(self.backlogs[name].edits) > 0
 
     def load_adopted(self, job: Job) -> None:
         """Take over a definition that an earlier leader has adopted."""
-        self._link(None, job)
+        self._update_dependents(None, job)
         self.adopt(job)
 
     def adopt(self, job: Job) -> None:
@@ -80,8 +83,8 @@ class Definitions:
         self.timeline.remove(name)
 
     def schedule(self, job: Job) -> Schedule | None:
-        """Return the compiled schedule. Schedules are checked when they are written; one that this version can't read
-        is logged, and gives None."""
+        """Return the compiled schedule, or None for a dependent job. A schedule that this release can't read is logged,
+        and also gives None."""
         if job.dependency is not None:
             return None
         if (known := self.timeline.schedule(job)) is not None:
@@ -94,52 +97,55 @@ class Definitions:
 
     def adoption(self, name: str) -> list[Edit]:
         """Return the edits to adopt next: those of an adoption that has begun, or else all that apply."""
-        edits, begun = self.backlogs[name].edits, self.state(name).adopting
-        return edits if begun is None else [edit for edit in edits if edit.since <= begun.since]
+        edits, adoption = self.backlogs[name].edits, self.state(name).adopting
+        return edits if adoption is None else [edit for edit in edits if edit.since <= adoption.since]
 
     def spans(self, name: str, edits: Sequence[Edit]) -> list[Span]:
-        """Return the time spans in which the job owes past fires, by definition, oldest first. `edits` are those to
-        adopt next."""
+        """Return the time spans of the job's undecided fires, oldest first, given the `edits` to adopt next."""
         adopted = self.backlogs[name].adopted
-        spans = self._in_grace(name, edits)
+        spans = self._spans_before_creation(name, edits)
         if adopted is None and len(edits) == 1 and self.cursor.after(name) <= edits[0].since:
-            return spans  # a new job, which most edits are about
+            return spans  # This is a new job, the most common kind of edit.
         state = self.state(name)
         parts = cut(owed_ranges(name, self.cursor, state, edits), definitions(adopted, edits))
         if not parts:
             return spans
         settled, early = self.settled(name, edits), early_fires(state)
-        for job, after, until in _cut_at(early[-1], parts) if early else parts:
+        for job, after, until in _split_at(early[-1], parts) if early else parts:
             schedule = self.schedule(job)
             fire = None if schedule is None else next_fire(job, schedule, after)
             if schedule is not None and fire is not None and fire <= until:
-                known = settled if job is not adopted else Settled(early=early) if early and after < early[-1] else None
-                if known is not None and not known.any_in(after, until):
-                    known = None  # so that these fires can share records
-                spans.append(Span(job, schedule, after, until, known))
+                already_decided = settled
+                if job is adopted:
+                    already_decided = Settled(early=early) if early and after < early[-1] else None
+                if already_decided is not None and not already_decided.any_in(after, until):
+                    already_decided = None  # Only the fires of a span without exceptions can share a record.
+                spans.append(Span(job, schedule, after, until, already_decided))
         return sorted(spans, key=lambda span: span.until)
 
-    def _in_grace(self, name: str, edits: Sequence[Edit]) -> list[Span]:
-        """Return what a new job owes from before it was written. A schedule that may start late (`@after`) also owes a
-        fire within that grace, whatever an earlier job of the same name ran."""
+    def _spans_before_creation(self, name: str, edits: Sequence[Edit]) -> list[Span]:
+        """Return the spans of a new job's fires from before its creation. An `@after` schedule may start late, so its
+        fire still counts within that grace period, whatever a deleted job of the same name ran."""
         spans: list[Span] = []
-        before, begun, deleted = self.backlogs[name].adopted, self.state(name).adopting, 0
+        previous, adoption, deleted_at = self.backlogs[name].adopted, self.state(name).adopting, 0
         for edit in edits:
             job, since = edit.job, edit.since
-            schedule = self.schedule(job) if job is not None and before is None else None
+            schedule = self.schedule(job) if job is not None and previous is None else None
             if job is not None and schedule is not None and schedule.grace is not None:
                 after = max(0, since - schedule.grace - 1)
                 fire = next_fire(job, schedule, after)
-                if fire is not None and fire <= since and (begun is None or begun.decided < since):
+                if fire is not None and fire <= since and (adoption is None or adoption.decided < since):
                     spans.append(
-                        Span(job, schedule, after, since, self.settled(name, edits) if fire > deleted else None)
+                        Span(job, schedule, after, since, self.settled(name, edits) if fire > deleted_at else None)
                     )
-            before, deleted = job, since if job is None else deleted
+            previous = job
+            if job is None:
+                deleted_at = since
         return spans
 
     def settled(self, name: str, edits: Sequence[Edit]) -> Settled | None:
         """Return which fires after the first of these edits are decided already, or None if there are none. The adopted
-        definition was scheduled up to the cursor, apart from what an earlier sweep still owes."""
+        definition was scheduled up to the cursor, apart from the backlogs in `Cursor.sweeps`."""
         old, state = self.backlogs[name].adopted, self.state(name)
         if not edits:
             return None
@@ -148,10 +154,10 @@ class Definitions:
         early = early_fires(state)
         if schedule is None and not state.settled and not early:
             return None
-        owed = tuple((max(sweep.start, state.decided), sweep.to) for sweep in self.cursor.sweeps)
-        return Settled(old, schedule, since, until, owed, frozenset(state.settled), early)
+        undecided = tuple((max(sweep.start, state.decided), sweep.to) for sweep in self.cursor.sweeps)
+        return Settled(old, schedule, since, until, undecided, frozenset(state.settled), early)
 
-    def _link(self, old: Job | None, new: Job | None) -> None:
+    def _update_dependents(self, old: Job | None, new: Job | None) -> None:
         if old is not None:
             for parent in old.parents:
                 self.dependents[parent].discard(old.name)
@@ -166,26 +172,26 @@ class Definitions:
         if edit.since > (known[-1].since if known else self.state(name).adopted):
             self.upcoming_edits.setdefault(name, deque()).append(edit)
 
-    def begin_edits(self, now: int) -> None:
+    def begin_edits(self, now: TimeNs) -> None:
         """Move the edits that apply now, or that an earlier leader has begun to adopt, to the job's backlog."""
         for name, edits in list(self.upcoming_edits.items()):
-            begun = self.state(name).adopting
-            until = now if begun is None else max(now, begun.since)
+            adoption = self.state(name).adopting
+            until = now if adoption is None else max(now, adoption.since)
             while edits and edits[0].since <= until:
-                self._link(self.current(name), edits[0].job)
+                self._update_dependents(self.current(name), edits[0].job)
                 backlog = self.backlogs.setdefault(name, Backlog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())
-                # Until the edit is adopted, the old definition owes nothing but what the adoption will decide.
+                # The adoption decides the old definition's remaining fires, so the timeline must not.
                 self.timeline.remove(name)
             if not edits:
                 del self.upcoming_edits[name]
 
-    def has_future_edits(self, now: int) -> bool:
-        """Whether a server whose clock is ahead of the others' has written an edit."""
+    def has_future_edits(self, now: TimeNs) -> bool:
+        """Return whether a server whose clock is ahead of the others' has written an edit."""
         return any(edits[-1].since > now + TOLERANCE for edits in self.upcoming_edits.values())
 
-    def awaits_edit(self, name: str, at: int) -> bool:
-        """Whether a trigger for this time has to wait for the definition that applies then."""
+    def awaits_edit(self, name: str, at: TimeNs) -> bool:
+        """Return whether a trigger for this time has to wait for the definition that applies then."""
         return name in self.backlogs or any(
             edit.since <= at or name not in self.jobs for edit in self.upcoming_edits.get(name, ())
         )
@@ -196,9 +202,10 @@ class Definitions:
         knows which fires are decided because the adopted definition was scheduled up to the cursor."""
         return any(backlog.adopted is not None and backlog.edits for backlog in self.backlogs.values())
 
-    def sweep(self, horizon: int) -> Iterator[None]:
-        """Turn fires that were due before the horizon (ns) into a sweep, and find what the sweeps owe. Each step takes
-        one job: a leader that is silent for all of them would be replaced."""
+    def sweep(self, horizon: TimeNs) -> Iterator[None]:
+        """Move the fires before the horizon into a `Sweep`, and create the backlogs of the jobs that have such fires.
+
+        This yields after each job, because a leader that is unresponsive for all of them would be replaced."""
         head = self.timeline.head()
         if head is not None and head[0] < horizon:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
@@ -218,9 +225,9 @@ class Definitions:
                 yield
 
 
-def _cut_at(time: int, parts: Sequence[tuple[Job, int, int]]) -> list[tuple[Job, int, int]]:
+def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> list[tuple[Job, TimeNs, TimeNs]]:
     """Split the part (job, after, until] that has this time within it."""
-    found: list[tuple[Job, int, int]] = []
+    pieces: list[tuple[Job, TimeNs, TimeNs]] = []
     for job, after, until in parts:
-        found += [(job, after, time), (job, time, until)] if after < time < until else [(job, after, until)]
-    return found
+        pieces += [(job, after, time), (job, time, until)] if after < time < until else [(job, after, until)]
+    return pieces

@@ -1,4 +1,4 @@
-"""Fires that don't run: excluded ones, and those that have run early."""
+"""Finds the fires (scheduled times) that must not run, because a calendar excludes them or they already ran early."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ from dkronpy.core.schedule import Schedule, ScheduleError, parse
 from dkronpy.core.schedule.calendar_events import Events, parse_events
 from dkronpy.core.schedule.spans import RecurringSpans, Spans, fixed_spans, parse_days
 from dkronpy.core.schedule.zones import Zone, default_zone, zone_or_default
+from dkronpy.core.values.units import TimeNs
 
 log = logging.getLogger(__name__)
 
@@ -31,35 +32,35 @@ log = logging.getLogger(__name__)
 # They are stored packed: a day of a job that runs every second takes about a hundred bytes.
 
 
-def pack(fires: Iterable[int]) -> bytes:
-    """Pack the distinct times (ns). The gaps between them repeat, so they compress well."""
+def pack(fires: Iterable[TimeNs]) -> bytes:
+    """Pack the distinct times. The gaps between them repeat, so they compress well."""
     ordered = sorted(set(fires))
-    distances = array("q", (time - before for before, time in zip([0, *ordered], ordered, strict=False)))
+    gaps = array("q", (time - before for before, time in zip([0, *ordered], ordered, strict=False)))
     if sys.byteorder == "big":
-        distances.byteswap()
-    return zlib.compress(distances.tobytes(), 9) if ordered else b""
+        gaps.byteswap()
+    return zlib.compress(gaps.tobytes(), 9) if ordered else b""
 
 
 @functools.lru_cache(maxsize=1024)
-def unpack(packed: bytes) -> Sequence[int]:
-    """Return the times (ns), oldest first."""
-    distances = array("q")
+def unpack(packed: bytes) -> Sequence[TimeNs]:
+    """Return the times, oldest first."""
+    gaps = array("q")
     if packed:
-        distances.frombytes(zlib.decompress(packed))
+        gaps.frombytes(zlib.decompress(packed))
     if sys.byteorder == "big":
-        distances.byteswap()
-    return array("q", accumulate(distances))
+        gaps.byteswap()
+    return array("q", accumulate(gaps))
 
 
-def early_fires(state: JobState) -> Sequence[int]:
+def early_fires(state: JobState) -> Sequence[TimeNs]:
     """Return the job's early fires, oldest first."""
     return () if state.early is None else unpack(state.early.fires)
 
 
-def among(fires: Sequence[int], fire: int) -> bool:
-    """Return whether this fire is among the sorted ones."""
-    place = bisect_left(fires, fire)
-    return place < len(fires) and fires[place] == fire
+def among(fires: Sequence[TimeNs], fire: TimeNs) -> bool:
+    """Return whether the sorted `fires` include this fire."""
+    index = bisect_left(fires, fire)
+    return index < len(fires) and fires[index] == fire
 
 
 # ---- Fires that calendars and blackouts exclude. An excluded fire is recorded as skipped.
@@ -70,15 +71,13 @@ MAX_STEPS: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class Excluded:
-    """The calendar that excludes a fire ("": a blackout of the job), and a time (ns) up to which it excludes every
-    other fire, too."""
+    """The calendar that excludes a fire, or "" for a blackout of the job. It excludes all fires before `until`."""
 
     calendar: str
-    until: int
+    until: TimeNs
 
     @property
     def by(self) -> str:
-        """What excludes the fire, in words."""
         return excluder(self.calendar)
 
 
@@ -86,10 +85,10 @@ class Excluded:
 class Exclusions:
     """All revisions of the calendars, and what they exclude. Immutable."""
 
-    records: Mapping[str, CalendarRecord] = field(default_factory=dict[str, CalendarRecord])
+    records: Mapping[str, CalendarRecord] = field(default_factory=dict)
 
     @functools.cached_property
-    def _everywhere(self) -> tuple[str, ...]:
+    def _global_calendars(self) -> tuple[str, ...]:
         """The calendars that apply, or once applied, to every job."""
         return tuple(
             sorted(
@@ -99,33 +98,33 @@ class Exclusions:
             )
         )
 
-    def at(self, job: Job, fire: int) -> Excluded | None:
-        """Return what excludes a fire of the job at this time (ns), if anything."""
-        if not (job.calendars or job.blackouts or self._everywhere):
+    def at(self, job: Job, fire: TimeNs) -> Excluded | None:
+        """Return what excludes a fire of the job at this time, if anything."""
+        if not (job.calendars or job.blackouts or self._global_calendars):
             return None
-        for calendar, spans, end in self._sets(job, fire):
+        for calendar, spans, end in self._applicable_spans(job, fire):
             for span in spans:
                 until = span.until(fire)
                 if until is not None:
                     return Excluded(calendar, until if end is None else min(until, end))
         return None
 
-    def change(self, job: Job, after: int) -> int | None:
-        """Return a time after `after` (ns) before which no new exclusion of the job begins, or None if there are no
+    def change(self, job: Job, after: TimeNs) -> TimeNs | None:
+        """Return a time after `after` before which no new exclusion of the job begins, or None if there are no
         more."""
-        if not (job.calendars or job.blackouts or self._everywhere):
+        if not (job.calendars or job.blackouts or self._global_calendars):
             return None
-        times = [end for _, _, end in self._sets(job, after) if end is not None and end > after]
+        times = [end for _, _, end in self._applicable_spans(job, after) if end is not None and end > after]
         times += [
             change
-            for _, spans, _ in self._sets(job, after)
+            for _, spans, _ in self._applicable_spans(job, after)
             for span in spans
             if (change := span.change(after)) is not None
         ]
         return min(times, default=None)
 
-    def next_fire(self, job: Job, schedule: Schedule, after: int, early: Sequence[int] = ()) -> int | None:
-        """Return the job's first fire after `after` (ns) that is not excluded and has not run `early`, if one is
+    def next_fire(self, job: Job, schedule: Schedule, after: TimeNs, early: Sequence[TimeNs] = ()) -> TimeNs | None:
+        """Return the job's first fire after `after` that is not excluded and has not run `early`, if one is
         found."""
         for _ in range(MAX_STEPS):
             fire = next_fire(job, schedule, after)
@@ -136,17 +135,19 @@ class Exclusions:
             after = max(excluded.until - 1, fire)
         return None
 
-    def next_fires(self, job: Job, schedule: Schedule, after: int, count: int, early: Sequence[int] = ()) -> list[int]:
-        """Return the job's next `count` fires after `after` (ns), as `next_fire` finds them. There are fewer if the
+    def next_fires(
+        self, job: Job, schedule: Schedule, after: TimeNs, count: int, early: Sequence[TimeNs] = ()
+    ) -> list[TimeNs]:
+        """Return the job's next `count` fires after `after`, as `next_fire` finds them. There are fewer if the
         schedule ends or the job is disabled."""
-        fires: list[int] = []
+        fires: list[TimeNs] = []
         while len(fires) < count and (fire := self.next_fire(job, schedule, after, early)) is not None:
             fires.append(fire)
             after = fire
         return fires
 
     def verdict(
-        self, job: Job, schedule: Schedule, fire: int, now: int, pause: Pause | None
+        self, job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, pause: Pause | None
     ) -> tuple[Reason | None, Obstacle | None]:
         """Return why a fire can't run at `now`, and what excludes it; (None, None) if it can."""
         if pause is not None and pause.covers(fire):
@@ -155,22 +156,22 @@ class Exclusions:
             return Reason.EXCLUDED, Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
         return lateness(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), None
 
-    def _sets(self, job: Job, time: int) -> Iterable[tuple[str, tuple[Spans, ...], int | None]]:
-        """Iterate over everything that may exclude fires of the job, as (calendar, its times, until when it
-        applies). The job's blackouts are a calendar without a name."""
+    def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, tuple[Spans, ...], TimeNs | None]]:
+        """Yield everything that may exclude the job's fires at this time, as (calendar name, its spans, the end of its
+        revision). The job's blackouts count as a calendar without a name."""
         if job.blackouts:
-            yield "", _readable(Calendar(blackouts=job.blackouts), job.timezone, default_zone()), None
-        for name in (*job.calendars, *(name for name in self._everywhere if name not in job.calendars)):
+            yield "", _cached_spans(Calendar(blackouts=job.blackouts), job.timezone, default_zone()), None
+        for name in (*job.calendars, *(name for name in self._global_calendars if name not in job.calendars)):
             record = self.records.get(name)
             if record is None:
                 continue
-            end: int | None = None
+            end: TimeNs | None = None
             for revision in reversed(record.revisions):
                 if revision.since < time:
                     calendar = revision.calendar
-                    held = calendar is not None and (calendar.all_jobs or name in job.calendars)
-                    where = "" if calendar is None or calendar.timezone else job.timezone
-                    spans = _readable(calendar, where, default_zone()) if calendar is not None and held else ()
+                    spans: tuple[Spans, ...] = ()
+                    if calendar is not None and (calendar.all_jobs or name in job.calendars):
+                        spans = _cached_spans(calendar, "" if calendar.timezone else job.timezone, default_zone())
                     # A revision still applies at the time of the next one.
                     yield name, spans, None if end is None else end + 1
                     break
@@ -182,8 +183,8 @@ class Exclusions:
 def calendar_spans(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:
     """Return the times that a calendar excludes. `timezone` is the job's. Raises ScheduleError, which names the
     field."""
-    where = calendar_zone(calendar, timezone)
-    spans: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), where)]
+    zone = calendar_zone(calendar, timezone)
+    spans: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), zone)]
     if calendar.icalendar:
         spans += calendar_events(calendar, timezone).spans()
     return (*spans, *blackout_spans(calendar.blackouts, calendar.timezone or timezone))
@@ -204,8 +205,8 @@ def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
 
 def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Spans, ...]:
     """Return the times of blackouts. Raises ScheduleError, which names the field."""
-    single = [(each.start, each.end) for each in blackouts if each.start is not None and each.end is not None]
-    spans: list[Spans] = [fixed_spans(single)] if single else []
+    one_off = [(each.start, each.end) for each in blackouts if each.start is not None and each.end is not None]
+    spans: list[Spans] = [fixed_spans(one_off)] if one_off else []
     for index, blackout in enumerate(blackouts):
         if not blackout.schedule:
             continue
@@ -218,9 +219,8 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Span
 
 
 @functools.lru_cache(maxsize=1024)
-def _readable(calendar: Calendar, timezone: str, _default: Zone) -> tuple[Spans, ...]:
-    """Return the calendar's times, which are cached for each default zone. If this version can't read the calendar, log
-    that and return none."""
+def _cached_spans(calendar: Calendar, timezone: str, _default: Zone) -> tuple[Spans, ...]:
+    """Return the calendar's spans, or none if this release can't read it. `_default` is only part of the cache key."""
     try:
         return calendar_spans(calendar, timezone)
     except ScheduleError as error:

@@ -1,4 +1,4 @@
-"""The fires of a job's definition, and the timeline of the next fire of every job."""
+"""Computes a job's fires (the times at which it is due), and keeps the next fire of every job in order."""
 
 from __future__ import annotations
 
@@ -11,38 +11,40 @@ from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.schedule import Schedule, ScheduleError, parse
 from dkronpy.core.schedule.base import Part, Several, Shifted
 from dkronpy.core.schedule.hashing import draw
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 
 ON_TIME = SECOND
-"""A fire that is decided within this time (ns) is on time, whatever the catch-up policy."""
+"""A fire that is decided within this time is on time, whatever the catch-up policy."""
 
 
-_MAX_KNOWN: Final = 1024
-_known: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
-"""What `first_after` found last for each schedule, by its `id`: the schedule, the time, and the first fire after it."""
+TOO_LATE_REASONS: Final = frozenset({Reason.OUTSIDE_WINDOW, Reason.SUPERSEDED, Reason.NOT_WANTED})
+_MAX_CACHED_SCHEDULES: Final = 1024
+_next_fire_cache: Final[dict[int, tuple[Schedule, int, int | None]]] = {}
+"""By a schedule's `id`: the schedule (so that the id is not reused), a time, and the first fire after that time."""
 
 
 def compiled(job: Job) -> Schedule:
     """Return the job's schedule, which never fires if the job has none. Raises ScheduleError."""
-    drawn_from = job.hash_id or job.name
-    if not job.schedules and job.spread < SECOND:  # true for nearly all jobs
-        return parse(job.schedule or "@manually", job.timezone, job=drawn_from, hash=job.hash)
+    hash_seed = job.hash_id or job.name
+    if not job.schedules and job.spread < SECOND:  # This is true for nearly all jobs.
+        return parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)
     parts: list[Part] = []
     if job.schedule or not job.schedules:
-        parts.append(Part(parse(job.schedule or "@manually", job.timezone, job=drawn_from, hash=job.hash)))
+        parts.append(Part(parse(job.schedule or "@manually", job.timezone, job=hash_seed, hash=job.hash)))
     for index, entry in enumerate(job.schedules):
         try:
-            schedule = parse(entry.schedule, entry.timezone or job.timezone, job=drawn_from, hash=job.hash)
+            schedule = parse(entry.schedule, entry.timezone or job.timezone, job=hash_seed, hash=job.hash)
         except ScheduleError as error:
-            own = error.field != "timezone" or entry.timezone
-            raise ScheduleError(str(error), f"schedules.{index}.{error.field}" if own else error.field) from error
+            is_entry_error = error.field != "timezone" or entry.timezone
+            field = f"schedules.{index}.{error.field}" if is_entry_error else error.field
+            raise ScheduleError(str(error), field) from error
         parts.append(Part(schedule, entry.env))
     if len(parts) > 1 and any(part.schedule.grace is not None for part in parts):
         raise ScheduleError("@after has its own limit for late starts: put it into a separate job", "schedules")
     schedule = parts[0].schedule if parts[0].env == {} and len(parts) == 1 else Several(tuple(parts))
     if job.spread < SECOND:
         return schedule
-    return Shifted(schedule, draw(drawn_from, "spread", job.spread // SECOND) * SECOND)
+    return Shifted(schedule, draw(hash_seed, "spread", job.spread // SECOND) * SECOND)
 
 
 def readable_schedule(job: Job) -> Schedule | None:
@@ -53,23 +55,21 @@ def readable_schedule(job: Job) -> Schedule | None:
         return None
 
 
-def first_after(schedule: Schedule, after: int) -> int | None:
-    """Return the schedule's first fire after `after` (ns), if any.
-
-    Remembers it: several parts of a server want to know the next fire of a new job, and jobs with equal schedules,
-    which share one object, are often due at once."""
-    known = _known.get(id(schedule))
-    if known is not None and known[1] <= after and (known[2] is None or after < known[2]):
-        return known[2]
-    if len(_known) >= _MAX_KNOWN:
-        _known.clear()
+def first_after(schedule: Schedule, after: TimeNs) -> TimeNs | None:
+    """Return the schedule's first fire after a time, if any. The result is cached, because several parts of a server
+    ask for a new job's next fire, and jobs with equal schedules share one object and are due at the same time."""
+    cached = _next_fire_cache.get(id(schedule))
+    if cached is not None and cached[1] <= after and (cached[2] is None or after < cached[2]):
+        return cached[2]
+    if len(_next_fire_cache) >= _MAX_CACHED_SCHEDULES:
+        _next_fire_cache.clear()
     fire = schedule.next(after)
-    _known[id(schedule)] = schedule, after, fire
+    _next_fire_cache[id(schedule)] = schedule, after, fire
     return fire
 
 
-def next_fire(job: Job, schedule: Schedule, after: int) -> int | None:
-    """Return the first fire after `after` (ns) that lies within the job's `starts_at` and `expires_at`, if any."""
+def next_fire(job: Job, schedule: Schedule, after: TimeNs) -> TimeNs | None:
+    """Return the first fire after `after` that lies within the job's `starts_at` and `expires_at`, if any."""
     if not job.scheduled:
         return None
     if job.starts_at is not None and after < job.starts_at:
@@ -80,12 +80,13 @@ def next_fire(job: Job, schedule: Schedule, after: int) -> int | None:
     return fire
 
 
-def last_fire(job: Job, schedule: Schedule, after: int, before: int) -> int | None:
-    """Return the last fire between two times (ns), if any."""
+def last_fire(job: Job, schedule: Schedule, after: TimeNs, before: TimeNs) -> TimeNs | None:
+    """Return the last fire between two times, if any."""
     last = next_fire(job, schedule, after)
     if last is None or last >= before:
         return None
-    while before - last > 1:  # there are no fires in [before, the given `before`)
+    # Schedules can only search forwards, so this is a binary search: the result always lies in [last, before).
+    while before - last > 1:
         middle = (last + before) // 2
         fire = next_fire(job, schedule, middle - 1)
         if fire is not None and fire < before:
@@ -95,7 +96,7 @@ def last_fire(job: Job, schedule: Schedule, after: int, before: int) -> int | No
     return last
 
 
-def count_fires(job: Job, schedule: Schedule, after: int, until: int) -> int:
+def count_fires(job: Job, schedule: Schedule, after: TimeNs, until: TimeNs) -> int:
     """Return the number of fires in (after, until]."""
     if not job.scheduled:
         return 0
@@ -106,11 +107,11 @@ def count_fires(job: Job, schedule: Schedule, after: int, until: int) -> int:
     return schedule.count(after, until) if until > after else 0
 
 
-def lateness(job: Job, schedule: Schedule, fire: int, now: int, newer: Callable[[], int | None]) -> Reason | None:
-    """Return why a fire is too late to run at `now`, or None if it can run. `newer` returns the job's next fire that
-    can run.
-
-    An `@after` schedule has its own grace, which replaces the catch-up window."""
+def lateness(
+    job: Job, schedule: Schedule, fire: TimeNs, now: TimeNs, find_newer_fire: Callable[[], TimeNs | None]
+) -> Reason | None:
+    """Return why a fire is too late to run at `now`, or None if it can run. `find_newer_fire` returns the job's next
+    fire that can run. An `@after` schedule has its own grace period, which replaces the catch-up window."""
     late = now - fire
     if late < ON_TIME:
         return None
@@ -122,7 +123,7 @@ def lateness(job: Job, schedule: Schedule, fire: int, now: int, newer: Callable[
     if job.catchup.policy is CatchupPolicy.NONE:
         return Reason.NOT_WANTED
     if job.catchup.policy is CatchupPolicy.LATEST:
-        latest = newer()
+        latest = find_newer_fire()
         if latest is not None and latest <= now:
             return Reason.SUPERSEDED
     return None
@@ -134,15 +135,16 @@ class Timeline:
     def __init__(self) -> None:
         self._jobs: dict[str, tuple[Job, Schedule, int]] = {}
         self._heap: list[tuple[int, str, int]] = []
-        self._puts = 0
+        # Heap entries are removed lazily. An entry is stale if its generation is no longer the job's.
+        self._generation = 0
 
-    def put(self, job: Job, schedule: Schedule, after: int) -> None:
-        """Schedule the job by this definition, from its first fire after `after` (ns)."""
-        self._puts += 1
-        self._jobs[job.name] = (job, schedule, self._puts)
+    def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
+        """Schedule the job by this definition, from its first fire after `after`."""
+        self._generation += 1
+        self._jobs[job.name] = (job, schedule, self._generation)
         fire = next_fire(job, schedule, after)
         if fire is not None:
-            heapq.heappush(self._heap, (fire, job.name, self._puts))
+            heapq.heappush(self._heap, (fire, job.name, self._generation))
 
     def schedule(self, job: Job) -> Schedule | None:
         """Return the compiled schedule if the job is scheduled by exactly this definition."""
@@ -157,24 +159,24 @@ class Timeline:
         """Remove the job, if it is there."""
         self._jobs.pop(name, None)
 
-    def head(self) -> tuple[int, str] | None:
+    def head(self) -> tuple[TimeNs, str] | None:
         """Return the next fire as (time, job)."""
         heap = self._heap
         while heap:
-            time, name, put = heap[0]
+            time, name, generation = heap[0]
             entry = self._jobs.get(name)
-            if entry is not None and entry[2] == put:
+            if entry is not None and entry[2] == generation:
                 return time, name
             heapq.heappop(heap)
         return None
 
-    def pop(self) -> tuple[int, Job, Schedule]:
-        """Remove and return the next fire, and schedule the job's fire after it."""
-        time, name, put = self._heap[0]
+    def pop(self) -> tuple[TimeNs, Job, Schedule]:
+        """Remove and return the next fire, and schedule the job's following one. Call `peek` first."""
+        time, name, generation = self._heap[0]
         job, schedule, _ = self._jobs[name]
         fire = next_fire(job, schedule, time)
         if fire is None:
             heapq.heappop(self._heap)
         else:
-            heapq.heapreplace(self._heap, (fire, name, put))
+            heapq.heapreplace(self._heap, (fire, name, generation))
         return time, job, schedule

@@ -1,5 +1,4 @@
-"""Counts a job's fires minute by minute, so that a job that fires each second is no more work than one that fires each
-minute."""
+"""Counts a job's fires (scheduled times) per minute, at the same cost however often the job fires within a minute."""
 
 from __future__ import annotations
 
@@ -9,16 +8,16 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import count_fires, next_fire
 from dkronpy.core.schedule import Schedule
-from dkronpy.core.values.units import MINUTE
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 
 
 def bursts(
-    job: Job, schedule: Schedule, exclusions: Exclusions, start: int, end: int, unit: int = MINUTE
+    job: Job, schedule: Schedule, exclusions: Exclusions, start: TimeNs, end: TimeNs, unit: DurationNs = MINUTE
 ) -> Iterator[tuple[int, int]]:
-    """Yield the job's fires in [start, end) as (time in ns, how many fires begin with this one).
+    """Yield the job's fires in [start, end) in groups, as (time of the first fire, number of fires).
 
-    A burst ends with its minute or other `unit` (ns), or where an exclusion may begin. Excluded fires come as a burst
-    of 0, so the work between two bursts is always small."""
+    A group ends with its minute or other `unit`, or where a calendar may begin to exclude fires. An excluded period
+    yields a count of 0, so that the caller regains control after a small amount of work."""
     fire = next_fire(job, schedule, start - 1)
     while fire is not None and fire < end:
         if (excluded := exclusions.at(job, fire)) is not None:

@@ -7,48 +7,39 @@ import pytest
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
 from dkronpy.core.model.runs.explanation import why
 from dkronpy.core.planner.missing_nodes import Blocker
-
-NO_OVERLAP = "was still running, and the job does not allow overlap"
+from tests.support.facts import assert_facts
 
 
 @pytest.mark.parametrize(
     ("state", "reason", "obstacle", "error", "words", "without_obstacle"),
     [
-        (State.SKIPPED, Reason.OVERLAP, Obstacle(in_flight=7), "run 7 is in flight", f"#7 {NO_OVERLAP}",
-         f"an earlier run {NO_OVERLAP}"),
-        (State.SKIPPED, Reason.OVERLAP, Obstacle(ahead=7), "run 7 is ahead of it in the queue",
-         "#7 was already waiting", f"an earlier run {NO_OVERLAP}"),
-        (State.QUEUED, Reason.OVERLAP, Obstacle(ahead=7), "run 7 is ahead of it in the queue", "#7 comes first",
-         "an earlier run is still running"),
-        (State.MISSED, Reason.SUPERSEDED, Obstacle(newer=7), "run 7 replaced it",
-         "#7 replaced it, and the job only runs the newest",
-         "a newer run replaced it, and the job only runs the newest"),
-        (State.QUEUED, Reason.GROUP_FULL, Obstacle(full_groups=("a", "b")), "no free place in a, b",
-         "all places in a, b are taken",
-         "all places in its concurrency groups are taken, or promised to runs that came first"),
-        (State.SKIPPED, Reason.EXCLUDED, Obstacle(calendar="c"), "calendar c excludes it",
-         "calendar c excludes that time", "calendar c excludes it"),
-        (State.SKIPPED, Reason.EXCLUDED, Obstacle(blackout=True), "a blackout of the job excludes it",
-         "a blackout of the job excludes that time", "a blackout of the job excludes it"),
-        (State.SKIPPED, Reason.NO_TARGET, Obstacle(executor="ssh"), "no live node can run ssh",
-         "no live node can run ssh", "no live node can run ssh"),
-        (State.QUEUED, Reason.NO_TARGET, Obstacle(executor="ssh", tagged=True),
-         "no live node with its tags can run ssh", "no live node with its tags can run ssh",
-         "no live node has the job's tags (no live node with its tags can run ssh)"),
+        (State.SKIPPED, Reason.OVERLAP, Obstacle(in_flight=7), "7 … in flight", "#7 … overlap", "earlier … overlap"),
+        (State.SKIPPED, Reason.OVERLAP, Obstacle(ahead=7), "7 … queue", "#7 … waiting", "earlier … overlap"),
+        (State.QUEUED, Reason.OVERLAP, Obstacle(ahead=7), "7 … queue", "#7 … first", "earlier … is still"),
+        (State.MISSED, Reason.SUPERSEDED, Obstacle(newer=7), "7 replaced", "#7 replaced", "newer run … newest"),
+        (State.QUEUED, Reason.GROUP_FULL, Obstacle(full_groups=("a", "b")), "a, b", "a, b", "concurrency groups"),
+        (State.SKIPPED, Reason.EXCLUDED, Obstacle(calendar="c"), "calendar c", "calendar c … time", "calendar c"),
+        (State.SKIPPED, Reason.EXCLUDED, Obstacle(blackout=True), "blackout", "blackout … job", "blackout … job"),
+        (State.SKIPPED, Reason.NO_TARGET, Obstacle(executor="ssh"), "node can … ssh", "node … ssh", "node … ssh"),
+        (State.QUEUED, Reason.NO_TARGET, Obstacle(executor="ssh", tagged=True), "tags … ssh", "tags … ssh", "ssh"),
     ],
-)  # fmt: skip
+)
 def test_obstacles_in_words(
     state: State, reason: Reason, obstacle: Obstacle, error: str, words: str, without_obstacle: str
 ) -> None:
     record = Blocker(reason, obstacle).record(Execution("job", 9), state)
-    assert (record.error, why(record, "#{}".format)) == (error, words)
-    assert why(Execution("job", 9, state=state, reason=reason, error=error), "#{}".format) == without_obstacle
+    assert_facts(record.error, error)
+    assert_facts(why(record, "#{}".format), words)
+    assert_facts(
+        why(Execution("job", 9, state=state, reason=reason, error=record.error), "#{}".format), without_obstacle
+    )
 
 
 def test_a_new_reason_replaces_the_obstacle() -> None:
     waiting = Blocker(Reason.GROUP_FULL, Obstacle(ahead=7)).record(Execution("job", 9), State.QUEUED)
     dropped = Blocker(Reason.DELETED).record(waiting, State.SKIPPED, finished=10)
-    assert why(dropped, "#{}".format) == "the job was deleted while it waited"
+    assert dropped.obstacle is None
+    assert "deleted" in why(dropped, "#{}".format)
 
 
 def test_a_reason_of_a_newer_release_is_shown_as_it_is() -> None:

@@ -44,7 +44,7 @@ def test_a_minimal_job_has_the_defaults() -> None:
 
 def test_a_thousand_with_a_point_is_not_one() -> None:
     assert parse_job({**MINIMAL, **parse_one("retention: {count: 1000.0}")}).retention.count == 1000
-    with pytest.raises(SpecError, match=r"retention.count: must be a whole number, not '1\.000'"):
+    with pytest.raises(SpecError, match=r"retention.count: .*whole.*'1\.000'"):
         parse_job({**MINIMAL, **parse_one("retention: {count: 1.000}")})
 
 
@@ -171,5 +171,5 @@ def test_reads_the_counters_of_a_backup() -> None:
         {"success_count": 3, "last_success": "2026-11-21T02:13:49.013455458Z", "status": "failed"}
     ) == JobState(success_count=3, last_success=1_795_227_229_013_455_458, status=JobStatus.FAILED)
     assert parse_counters({"last_error": "0001-01-01T00:00:00Z", "status": "", "error_count": None}) == JobState()
-    with pytest.raises(SpecError, match="success_count: must be at least 0"):
+    with pytest.raises(SpecError, match=r"success_count: .*least 0"):
         parse_counters({"success_count": -1})

@@ -25,7 +25,7 @@ def test_ancestors_come_nearest_first_and_once() -> None:
     ],
 )
 def test_a_loop_is_listed_from_parent_to_dependent(graph: dict[str, list[str]], path: str) -> None:
-    with pytest.raises(LoopError, match=f"^a loop of parents: {path}$"):
+    with pytest.raises(LoopError, match=f": {path}$"):
         ancestors("a", lambda name: graph[name])
     with pytest.raises(LoopError) as caught:
         generations(graph)

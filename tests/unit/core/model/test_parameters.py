@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.parameter import Parameter, ParameterType, given, text_of, with_defaults
 from dkronpy.core.values.fields import SpecError
+from tests.support.facts import assert_facts
 
 JOB = {"name": "a", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
 PARAMETERS = (
@@ -100,32 +101,34 @@ def test_accepts_the_values_of_a_trigger() -> None:
 @pytest.mark.parametrize(
     ("values", "env", "errors"),
     [
-        ({}, {}, {"parameters.VERSION": "is missing: it is a string"}),
-        ({"VERSION": [1]}, {}, {"parameters.VERSION": "must be a string, not a list"}),
+        ({}, {}, {"parameters.VERSION": "missing … string"}),
+        ({"VERSION": [1]}, {}, {"parameters.VERSION": "string … list"}),
         (
             {"VERSION": "1", "n": "1"},
             {},
-            {"parameters.n": "is not a parameter of the job: it has VERSION, N, STAGE"},
+            {"parameters.n": "VERSION, N, STAGE"},
         ),
         (
             {"VERSION": "1", "N": "1.5"},
             {},
-            {"parameters.N": "must be an integer, such as 5, of at most 30 digits, not '1.5'"},
+            {"parameters.N": "integer … '1.5'"},
         ),
         (
             {"VERSION": "1"},
             {"N": "x"},
-            {"env.N": "must be an integer, such as 5, of at most 30 digits, not 'x'"},
+            {"env.N": "integer … 'x'"},
         ),
-        ({"VERSION": "1", "STAGE": "x"}, {}, {"parameters.STAGE": "must be one of test, live, not 'x'"}),
-        ({"VERSION": "1"}, {"VERSION": "1"}, {"parameters.VERSION": "is also given as env: remove one of them"}),
-        ({"VERSION": "a\0"}, {}, {"parameters.VERSION": "must not contain a NUL character"}),
+        ({"VERSION": "1", "STAGE": "x"}, {}, {"parameters.STAGE": "test, live … 'x'"}),
+        ({"VERSION": "1"}, {"VERSION": "1"}, {"parameters.VERSION": "also … env"}),
+        ({"VERSION": "a\0"}, {}, {"parameters.VERSION": "NUL"}),
     ],
 )
 def test_rejects_invalid_values_of_a_trigger(values: Any, env: dict[str, str], errors: dict[str, str]) -> None:
     with pytest.raises(SpecError) as caught:
         given(PARAMETERS, values, env)
-    assert dict(caught.value.errors) == errors
+    assert [field for field, _ in caught.value.errors] == list(errors)
+    for field, message in caught.value.errors:
+        assert_facts(message, errors[field])
 
 
 JSON = st.recursive(

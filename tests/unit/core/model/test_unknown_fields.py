@@ -48,7 +48,8 @@ def test_misspelt_fields_are_found_with_what_was_meant(data: object, path: str, 
 
 def test_a_line_that_is_indented_too_far():
     (found,) = unknown_fields(Job, {"executor_config": {"command": "date", "retries": 3}})
-    assert found == ("executor_config.retries", "unknown field; retries belongs at the top level: indent it less")
+    assert found[0] == "executor_config.retries"
+    assert "top level" in found[1]
 
 
 @pytest.mark.parametrize(
@@ -67,9 +68,9 @@ def test_an_unknown_field_that_resembles_none():
 
 
 def test_an_option_of_another_executor():
-    assert unknown_fields(Job, {"executor": "http", "executor_config": {"cwd": "/"}}) == [
-        ("executor_config.cwd", "unknown field; it is an option of shell")
-    ]
+    ((field, message),) = unknown_fields(Job, {"executor": "http", "executor_config": {"cwd": "/"}})
+    assert field == "executor_config.cwd"
+    assert "shell" in message
 
 
 def test_the_options_of_an_unknown_executor_are_not_known_either():

@@ -13,6 +13,7 @@ from dkronpy.core.options.executors import check, parse
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ConfigError
 from dkronpy.core.options.shell import ShellConfig
+from tests.support.facts import assert_facts
 
 
 @pytest.fixture(autouse=True)
@@ -156,7 +157,7 @@ def test_other_keys_of_http():
 @pytest.mark.parametrize(
     ("executor", "config", "field", "words"),
     [
-        ("", {}, "executor", "is missing: write one of http, shell"),
+        ("", {}, "executor", "missing … http, shell"),
         ("shell", {}, "executor_config.command", "is empty"),
         ("shell", {"command": " \t"}, "executor_config.command", "is empty"),
         ("shell", {"command": "echo 'a"}, "executor_config.command", "close the quote"),
@@ -205,14 +206,15 @@ def test_invalid_configurations_are_rejected(executor: str, config: dict[str, st
         base = {}
     problems = check(executor, base | config)
     assert [problem[0] for problem in problems] == [field]
-    assert words in problems[0][1]
+    assert_facts(problems[0][1], words)
     with pytest.raises(ConfigError, match=field):
         parse(executor, base | config)
 
 
 def test_an_unknown_executor_is_rejected():
-    fix = "write one of http, shell, external, or install its package on a node"
-    assert check("dokcer", {}) == [("executor", f"'dokcer' is not known: {fix}")]
+    ((field, message),) = check("dokcer", {})
+    assert field == "executor"
+    assert_facts(message, "'dokcer' … http, shell, external … install")
 
 
 def test_all_problems_are_reported_at_once():

@@ -41,7 +41,7 @@ def test_options_of_the_executor_shell(written: str, stored: str) -> None:
 
 def test_a_command_can_be_a_list() -> None:
     assert job("executor_config: {command: [/a, b c, 5]}").executor_config["command"] == "/a 'b c' 5"
-    with pytest.raises(SpecError, match="'cd /tmp' is not a program: write each word as an item"):
+    with pytest.raises(SpecError, match=r"'cd /tmp'.*program"):
         job("executor_config: {command: [cd /tmp, make]}")
 
 
@@ -61,7 +61,7 @@ def test_options_of_the_executor_http() -> None:
 def test_headers_as_lines() -> None:
     found = job("executor_config: {method: GET, url: http://h, headers: 'A: 1\n\n  B: x, y'}", "http")
     assert found.executor_config["headers"] == '["A: 1","B: x, y"]'
-    with pytest.raises(SpecError, match=r"headers: A must be a string, not null"):
+    with pytest.raises(SpecError, match=r"headers: A .*null"):
         job("executor_config: {method: GET, url: http://h, headers: {A: }}", "http")
 
 

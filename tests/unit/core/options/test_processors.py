@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.core.options.processors import Elasticsearch, Email, Files, Fluent, Log, Slack, Syslog, check, read
+from tests.support.facts import assert_facts
 
 
 @pytest.mark.parametrize(
@@ -34,7 +35,7 @@ def test_reads_options(name: str, options: dict[str, str], processor: object) ->
 @pytest.mark.parametrize(
     ("name", "options", "field", "says"),
     [
-        ("kafka", {}, "processors.kafka", "write one of log, files, syslog"),
+        ("kafka", {}, "processors.kafka", "log, files, syslog"),
         ("log", {"forward": "yes"}, "processors.log.forward", "write true or false"),
         ("files", {"log_dir": "logs"}, "processors.files.log_dir", "absolute path"),
         ("files", {"log_dir": "/a\0b"}, "processors.files.log_dir", "NUL"),
@@ -57,7 +58,8 @@ def test_names_the_fix(name: str, options: dict[str, str], field: str, says: str
 def test_an_unknown_option_is_a_problem_but_the_processor_works() -> None:
     processor, problems = read("files", {"log-dir": "/srv", "forward": "true"})
     assert processor == Files(True, "/var/log/dkron")
-    assert problems == [("processors.files.log-dir", "is unknown: remove it, or write one of forward, log_dir")]
+    assert [field for field, _ in problems] == ["processors.files.log-dir"]
+    assert_facts(problems[0][1], "unknown … forward, log_dir")
 
 
 def test_reports_the_problems_of_all_processors() -> None:

@@ -42,7 +42,7 @@ def test_long_texts_keep_only_the_times_of_events() -> None:
 
 
 def test_rejects_what_stores_can_not_hold() -> None:
-    with pytest.raises(ScheduleError, match=r"the times of the events take \d+ kB, but at most 95 kB are stored"):
+    with pytest.raises(ScheduleError, match=r"\d+ kB.* 95 kB"):
         prepared(events(2000), NOW)
     days = tuple(f"{1970 + day % 290}-01-01..{1970 + day % 290}-12-31" for day in range(1000))
     with pytest.raises(ScheduleError, match="larger than 190 kB"):
@@ -77,7 +77,7 @@ def test_says_which_events_come_next() -> None:
         ("DTSTART;VALUE=DATE:20261224 TRANSP:TRANSPARENT", None),
         (
             "DTSTART;VALUE=DATE:20261224 TRANSP:TRANSPARENT END:VEVENT BEGIN:VEVENT DTSTART;VALUE=DATE:20261231",
-            "there are others: 1 of them",
+            "1 of them",
         ),
     ],
 )

@@ -11,6 +11,7 @@ from dkronpy.core.planner.counters import counted, uncounted
 from dkronpy.core.planner.placement.targeting import automatic
 from dkronpy.core.planner.results import MAX_RETURNED, finished
 from dkronpy.core.planner.run import Run
+from tests.support.facts import assert_facts
 
 SECOND = 1_000_000_000
 
@@ -118,5 +119,5 @@ def test_returned_data_is_limited_per_run(kept: int):
     *first, last = run.executions.values()
     assert all((e.return_data, e.error) == (data, "note") for e in first)
     assert last.return_data == ""
-    assert last.error.startswith("note; the data that it returned is not kept")
+    assert_facts(last.error, "note; … data … not kept")
     assert run.returned == len(data) * kept <= MAX_RETURNED

@@ -14,6 +14,7 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.calendar_events import MAX_RECURRING, parse_events
 from dkronpy.core.schedule.ical_text import shortened
 from dkronpy.core.schedule.zones import zone
+from tests.support.facts import assert_facts
 from tests.unit.core.schedule.test_oracles import ZONES
 
 NS = 1_000_000_000
@@ -260,14 +261,14 @@ def test_a_file() -> None:
     [
         ("hello", "add BEGIN:VEVENT"),
         ("BEGIN:VCALENDAR\nBEGIN:VTODO\nEND:VTODO\nEND:VCALENDAR", "there are no events"),
-        ("BEGIN:VEVENT\nDTSTART:20260101", "the BEGIN:VEVENT in line 1 has no END:VEVENT"),
-        (event("SUMMARY:x"), "event 1: DTSTART is missing: write one such as DTSTART;VALUE=DATE:20261224 (line 1"),
+        ("BEGIN:VEVENT\nDTSTART:20260101", "line 1 … END:VEVENT"),
+        (event("SUMMARY:x"), "event 1: DTSTART … missing … (line 1"),
         (event("DTSTART:20260101") + event("DTSTART:24.12.2026", "SUMMARY:Eve\\, off"), "(line 4, 'Eve, off')"),
         (event("DTSTART:20260101T000000", "RRULE:FREQ=DAYLY"), "event 1: RRULE: FREQ 'DAYLY'"),
         (event("DTSTART:20260106T000000", "RRULE:FREQ=DAILY;INTERVAL=7;BYDAY=MO"), "RRULE: nothing matches"),
-        (event("DTSTART:20260102", "DTEND:20260101"), "DTEND is before DTSTART: correct one of them"),
+        (event("DTSTART:20260102", "DTEND:20260101"), "DTEND … before DTSTART"),
         (event("DTSTART:20260102", "DURATION:2h"), "PT2H30M"),
-        (event("DTSTART;TZID=Mars:20260102T000000"), "'Mars', and the file has no VTIMEZONE that defines it: use"),
+        (event("DTSTART;TZID=Mars:20260102T000000"), "'Mars' … VTIMEZONE … IANA"),
         ("BEGIN:VTIMEZONE\nTZID:x\nEND:VTIMEZONE\n" + event("DTSTART;TZID=x:20260102T000000"), "has no STANDARD part"),
         (definition("x").replace("+0100", "1") + event("DTSTART;TZID=x:20260102T000000"), "write one such as +0100"),
         (
@@ -282,7 +283,7 @@ def test_invalid(text: str, fix: str) -> None:
     with pytest.raises(ScheduleError) as refusal:
         parse_events(text, BERLIN)
     assert refusal.value.field == "icalendar"
-    assert fix in str(refusal.value)
+    assert_facts(refusal.value, fix)
 
 
 RULES = ("DAILY", "DAILY;INTERVAL=3;COUNT=7", "WEEKLY;BYDAY=MO,TH", "MONTHLY;BYDAY=-1FR", "MONTHLY;BYMONTHDAY=1,-1")

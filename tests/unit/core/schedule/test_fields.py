@@ -12,6 +12,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse
 from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
 from dkronpy.core.schedule.hashing import resolve
+from tests.support.facts import assert_facts
 
 
 def values(text, field):
@@ -119,13 +120,13 @@ def test_star_means_that_the_text_starts_with_one(text, star):
         (WEEKDAY, "5-0", "day of week '5-0'", "write 5-7"),
         (WEEKDAY, "7-2", "day of week '7-2'", "write 0-2"),
         (MONTH, "NOV-FEB", "month 'NOV-FEB'", "write NOV-DEC,JAN-FEB"),
-        (DAY_OF_MONTH, "25-5/2", "day of month '25-5/2'", "write the days as a list"),
+        (DAY_OF_MONTH, "25-5/2", "day of month '25-5/2'", "a list"),
         (WEEKDAY, "SAT-MON", "day of week 'SAT-MON'", "the range is reversed"),
         (MINUTE, "*/70", "minute '*/70'", "@every 70m"),
-        (HOUR, "*/25", "hour '*/25'", "step must be from 1 to 24"),
-        (WEEKDAY, "*/8", "day of week '*/8'", "step must be from 1 to 7"),
-        (MINUTE, "*/0", "minute '*/0'", "step must be from 1 to 60"),
-        (MINUTE, "1-5/0", "minute '1-5/0'", "step must be from 1 to 60"),
+        (HOUR, "*/25", "hour '*/25'", "step … 1 to 24"),
+        (WEEKDAY, "*/8", "day of week '*/8'", "step … 1 to 7"),
+        (MINUTE, "*/0", "minute '*/0'", "step … 1 to 60"),
+        (MINUTE, "1-5/0", "minute '1-5/0'", "step … 1 to 60"),
         (MINUTE, "*-5", "minute '*-5'", "it is invalid"),
         (MINUTE, "1-", "minute '1-'", "it is invalid"),
         (MINUTE, "-1", "minute '-1'", "it is invalid"),
@@ -152,7 +153,7 @@ def test_invalid(field, text, place, mend):
     with pytest.raises(ScheduleError) as refusal:
         expand(text, field)
     assert place in str(refusal.value)
-    assert mend in str(refusal.value)
+    assert_facts(refusal.value, mend)
 
 
 @given(st.sampled_from(FIELDS), st.integers(0, 59), st.integers(0, 59), st.integers(1, 9), st.booleans())

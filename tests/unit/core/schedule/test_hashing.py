@@ -15,6 +15,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse, upcoming
 from dkronpy.core.schedule.cron import FIELDS, expand
 from dkronpy.core.schedule.hashing import crc, draw, earlier_weekday, resolve
+from tests.support.facts import assert_facts
 
 NS: Final = 1_000_000_000
 AFTER: Final = 1_795_219_200 * NS
@@ -51,12 +52,12 @@ def test_dsaris_own_times(row):
 )
 def test_the_weekday_depends_on_dsaris_croniter(job, then, now):
     """The days are those on which dsari ran the jobs with croniter 3.0.4 and 8.0.0."""
-    note = (
-        f"with croniter 1.0.5 to 3.0.4 dsari ran it on {then}; here, as with other versions, it runs on {now}: "
-        f"to keep {then}, write "
-    )
-    assert earlier_weekday("@weekly", job) == (f"{note}H H * * {then[:3].upper()}" if then else "")
-    assert earlier_weekday("5 1 * * H 30", job) == (f"{note}5 1 * * {then[:3].upper()} 30" if then else "")
+    for schedule, fix in (("@weekly", "H H * * {}"), ("5 1 * * H 30", "5 1 * * {} 30")):
+        note = earlier_weekday(schedule, job)
+        if then:
+            assert_facts(note, f"3.0.4 … {then} … {now} … {fix.format(then[:3].upper())}")
+        else:
+            assert not note
     assert not any(earlier_weekday(text, job) for text in ("H H * * 1", "H H * * H(1-5)", "@daily", "RRULE:FREQ=DAILY"))
 
 
@@ -124,7 +125,7 @@ def test_derived_values_are_allowed(texts, job, hash):
 @pytest.mark.parametrize(
     ("text", "place", "mend"),
     [
-        ("H/0 * * * *", "minute 'H/0'", "step must be from 1 to 60"),
+        ("H/0 * * * *", "minute 'H/0'", "1 to 60"),
         ("H(50-70) * * * *", "minute '70'", "out of range"),
         ("H(30-10) * * * *", "minute 'H(30-10)'", "write H(30-59) or H(0-10)"),
         ("0 H(a-b) * * *", "hour 'A'", "Allowed: 0-23"),

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.model.job import Hash, Job, ScheduleEntry
 from dkronpy.core.schedule import parse
-from dkronpy.core.schedule.mistakes import _ZONES, schedule_mistakes
+from dkronpy.core.schedule.mistakes import _MISLEADING_ZONES, schedule_mistakes
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_each_schedule_of_a_job_is_checked():
     assert schedule_mistakes(Job("a", 0, schedule="* 2 * * * *", hash=Hash.DSARI)) == []
 
 
-@pytest.mark.parametrize("name", _ZONES)
+@pytest.mark.parametrize("name", _MISLEADING_ZONES)
 def test_zones_that_are_mistaken_for_others(name):
     job = Job(
         "a", 0, schedule="@daily", timezone=name, schedules=(ScheduleEntry("@daily", name), ScheduleEntry("@daily"))

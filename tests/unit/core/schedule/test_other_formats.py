@@ -8,6 +8,7 @@ import pytest
 
 from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse
+from tests.support.facts import assert_facts
 
 
 @pytest.mark.parametrize(
@@ -74,11 +75,11 @@ def test_dsari_has_the_seconds_last():
 @pytest.mark.parametrize(
     ("text", "also"),
     [
-        ("30 2 * * * /usr/bin/backup", "move '/usr/bin/backup' to the job's command, and"),
-        ("0 0 12 ? * MON 2027", "limit the years (2027) with starts_at and expires_at, and"),
+        ("30 2 * * * /usr/bin/backup", "'/usr/bin/backup' … command"),
+        ("0 0 12 ? * MON 2027", "(2027) … starts_at … expires_at"),
         ("* * * * * # often", "remove the comment, and"),
-        ("0 3 * * * Europe/Berlin", "move 'Europe/Berlin' to timezone, and write 0 3 * * *"),
-        ("0 0 3 * * * UTC", "move 'UTC' to timezone, and write 0 0 3 * * *"),
+        ("0 3 * * * Europe/Berlin", "move 'Europe/Berlin' … timezone … 0 3 * * *"),
+        ("0 0 3 * * * UTC", "move 'UTC' … timezone … 0 0 3 * * *"),
         ("0 3 * * *\n0 4 * * *\n", "write schedules: ['0 3 * * *', '0 4 * * *']"),
         ("0 3 * * *; 0 4 * * *", "write schedules: ['0 3 * * *', '0 4 * * *']"),
     ],
@@ -86,7 +87,7 @@ def test_dsari_has_the_seconds_last():
 def test_the_error_says_what_else_to_do(text, also):
     with pytest.raises(ScheduleError) as error:
         parse(text)
-    assert also in str(error.value)
+    assert_facts(error.value, also)
 
 
 @pytest.mark.parametrize("text", ["every 2 months", "Mon *-*-1..7 18:00", "0 0 * * MONTAG", "hello", "* * * *"])

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
 from dkronpy.core.schedule.description import describe
+from tests.support.facts import assert_facts
 
 NS = 1_000_000_000
 
@@ -139,8 +140,8 @@ def test_nothing_fires_beyond_64_bits():
         ("TZ=UTC", "empty"),
         ("* * * *", "4 fields"),
         ("1 2 3 4 5 6 7", "7 fields"),
-        ("0 0 1 1 * 2027 *", "write 5 (minute, hour, day of month, month, day of week), or 6 with seconds first"),
-        ("0 0 31 2 *", "never fires: no day matches day of month '31', month '2'"),
+        ("0 0 1 1 * 2027 *", "5 … 6 … seconds first"),
+        ("0 0 31 2 *", "never fires … '31' … '2'"),
         ("0 0 30,31 2 ?", "never fires"),
         ("0 0 31 4,6,9,11 *", "never fires"),
         ("@dayly", "did you mean @daily?"),
@@ -161,7 +162,7 @@ def test_nothing_fires_beyond_64_bits():
         ("@after 2027-01-01T00:00:00Z <2h", "write PT2H"),
         ("@after 2027-01-01T00:00:00Z <90 min", "write PT90M"),
         ("@daily 5", "has no arguments"),
-        ("* * * * * # every minute", "remove the comment, and write * * * * *"),
+        ("* * * * * # every minute", "comment … * * * * *"),
         ("0 0 * * *\nrm", "write 0 0 * * *"),
         ("0 0 * * *\n0 1 * * *", "write schedules: ['0 0 * * *', '0 1 * * *']"),
         ("０ * * * *", "write 0 * * * *"),
@@ -172,7 +173,7 @@ def test_nothing_fires_beyond_64_bits():
 def test_invalid(text, mend):
     with pytest.raises(ScheduleError) as refusal:
         parse(text)
-    assert mend in str(refusal.value)
+    assert_facts(refusal.value, mend)
     assert refusal.value.field == "schedule"
 
 

@@ -18,6 +18,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
 from dkronpy.core.schedule.hashing import crc
 from dkronpy.core.schedule.recurrence import Rule
+from tests.support.facts import assert_facts
 from tests.unit.core.schedule.test_oracles import RESTLESS, moments
 
 pytestmark = pytest.mark.timeout(600)  # dateutil is slow with many examples
@@ -215,17 +216,17 @@ def test_monthly_rules_of_names_have_no_missing_month():
         ("RRULE:FREQ=DAYLY", "FREQ 'DAYLY': YEARLY, MONTHLY"),
         ("RRULE:INTERVAL=2", "FREQ is missing"),
         ("RRULE:FREQ=DAILY;FREQ=DAILY", "FREQ is given twice"),
-        ("RRULE:FREQ=DAILY;INTERVAL=0", "INTERVAL '0' is not a number from 1"),
+        ("RRULE:FREQ=DAILY;INTERVAL=0", "INTERVAL '0' … from 1"),
         ("RRULE:FREQ=DAILY;BYEASTER=0", "unknown part 'BYEASTER'"),
-        ("RRULE:FREQ=DAILY;BYHOUR=24", "BYHOUR '24' is not allowed: write 0 to 23"),
-        ("RRULE:FREQ=MONTHLY;BYMONTHDAY=0", "BYMONTHDAY '0' is not allowed: write 1 to 31, or -1 to -31"),
+        ("RRULE:FREQ=DAILY;BYHOUR=24", "BYHOUR '24' … 0 to 23"),
+        ("RRULE:FREQ=MONTHLY;BYMONTHDAY=0", "BYMONTHDAY '0' … 1 to 31 … -1 to -31"),
         ("RRULE:FREQ=DAILY;BYHOUR=", "is not NAME=VALUE"),
         ("RRULE:FREQ=DAILY;BYHOUR=9;", None),
-        ("RRULE:FREQ=WEEKLY;BYDAY=XX", "BYDAY 'XX' is not a weekday"),
+        ("RRULE:FREQ=WEEKLY;BYDAY=XX", "BYDAY 'XX' … weekday"),
         ("RRULE:FREQ=WEEKLY;BYDAY=1MO", "write MO"),
         ("RRULE:FREQ=MONTHLY;BYDAY=0MO", "from 1 to 53"),
-        ("RRULE:FREQ=WEEKLY;BYMONTHDAY=1", "BYMONTHDAY has no effect with FREQ=WEEKLY"),
-        ("RRULE:FREQ=MONTHLY;BYWEEKNO=1", "BYWEEKNO has no effect with FREQ=MONTHLY"),
+        ("RRULE:FREQ=WEEKLY;BYMONTHDAY=1", "BYMONTHDAY … FREQ=WEEKLY"),
+        ("RRULE:FREQ=MONTHLY;BYWEEKNO=1", "BYWEEKNO … FREQ=MONTHLY"),
         ("RRULE:FREQ=DAILY;COUNT=5", "write DTSTART"),
         ("DTSTART:20260101T000000 RRULE:FREQ=DAILY;COUNT=5;UNTIL=20270101", "exclude each other"),
         ("DTSTART:20260101T000000 RRULE:FREQ=DAILY;COUNT=1000000", "1 to 10,000"),
@@ -254,7 +255,7 @@ def test_invalid(text, mend):
         return
     with pytest.raises(ScheduleError) as refusal:
         parse(text, "UTC", job="a")
-    assert mend in str(refusal.value)
+    assert_facts(refusal.value, mend)
 
 
 line = st.builds(

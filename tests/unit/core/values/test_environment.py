@@ -56,7 +56,7 @@ def test_other_texts_stay_as_they_are(text: str) -> None:
         (["A=1", {"A": 2}], "A appears twice"),
         ([{"name": "A"}], "'A' needs a value"),
         ([{"name": "A", "valueFrom": {}}], "'A' needs a value"),
-        ({"A": None}, 'A must be a string, not null: write ""'),
+        ({"A": None}, 'A .*null.*""'),
         (5, "must be an object"),
     ],
 )

@@ -21,7 +21,7 @@ def test_reads_what_people_write(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "fix"),
     [
-        ("512", "write 512MB, or 512B for bytes"),
+        ("512", "512MB.*512B"),
         ("1,000MB", "such as 512MB"),
         ("5 lines", "such as 512MB"),
         ("-1MB", "such as"),

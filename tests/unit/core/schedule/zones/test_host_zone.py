@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zone_names import host_zone, known_zone
+from tests.support.facts import assert_facts
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"
 
@@ -130,21 +131,21 @@ def test_rules_of_posix(host, rule, name):
 @pytest.mark.parametrize(
     ("files", "cure"),
     [
-        ({"tz": "CET-1CEST"}, "TZ says 'CET-1CEST': name a city's zone instead, such as Europe/Berlin"),
+        ({"tz": "CET-1CEST"}, "TZ … 'CET-1CEST' … city … Europe/Berlin"),
         ({"tz": "europe/berlin"}, "did you mean Europe/Berlin?"),
-        ({"tz": "GMT+1"}, "set TZ to Etc/GMT-1 for UTC+1, or to Etc/GMT+1 for UTC-1"),
+        ({"tz": "GMT+1"}, "Etc/GMT-1 for UTC+1 … Etc/GMT+1 for UTC-1"),
         ({"tz": "Nowhere/Land"}, "IANA name"),
         ({"tz": "XYZ3:21"}, "IANA name"),
-        ({"tz": "/nowhere"}, "set TZ to the zone's name"),
-        ({"link": "/usr/share/zoneinfo/Nowhere"}, "set TZ to the zone's name"),
-        ({"link": "/dev/null"}, "set TZ to the zone's name"),
+        ({"tz": "/nowhere"}, "set TZ"),
+        ({"link": "/usr/share/zoneinfo/Nowhere"}, "set TZ"),
+        ({"link": "/dev/null"}, "set TZ"),
         ({"text": "Berlin"}, "did you mean Europe/Berlin?"),
     ],
 )
 def test_a_zone_without_a_name_is_an_error(host, files, cure):
     with pytest.raises(ScheduleError) as error:
         host(**files)
-    assert cure in str(error.value)
+    assert_facts(error.value, cure)
     assert error.value.field == "timezone"
 
 

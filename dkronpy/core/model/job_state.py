@@ -1,0 +1,148 @@
+"""A job's state: its counters, its newest results, and how far the leader has scheduled it.
+
+The state changes with every run, and only the leader writes it, apart from the counters of a restored job. It is stored
+separately from the definition (`job.py`), so that runs never conflict with users' edits. A fire is a time at which the
+job is due. It is decided once the leader has committed whether it runs."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from dkronpy.core.model.alert_state import Pace, Told
+from dkronpy.core.model.outage import Flapping, Outage
+from dkronpy.core.model.records import BackfillProgress
+from dkronpy.core.model.runs.execution import ParentRun
+from dkronpy.core.model.runs.figures import Figures, RunMark
+from dkronpy.core.options.checks import CheckStatus
+from dkronpy.core.values.units import DurationNs, TimeNs
+
+
+class JobStatus(StrEnum):
+    """The result of a job's newest finished run. A run that should have started but could not counts as failed."""
+
+    UNTRIGGERED = ""
+    """No run has finished yet."""
+    SUCCESS = "success"
+    """Every node succeeded, on its last attempt."""
+    FAILED = "failed"
+    """No node succeeded."""
+    PARTIALLY_FAILED = "partially_failed"
+    """Some nodes succeeded."""
+
+
+class Adoption(msgspec.Struct, frozen=True, gc=False):
+    """The leader's progress in switching to the job's revisions up to `since`. It must first decide the fires of the
+    older revisions, and has done so up to `decided`. Newer revisions wait until this adoption is complete."""
+
+    since: TimeNs
+    decided: TimeNs
+
+
+class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Fires that ran before they were due, because a clock was ahead. They do not run again.
+
+    The leader found them when it set the cursor with the number `commit` back to the time `back`.
+    `core/planner/timing/exclusions.py` packs and unpacks `fires`."""
+
+    commit: int
+    back: TimeNs
+    fires: bytes = b""
+
+
+class Leftovers(msgspec.Struct, frozen=True, gc=False):
+    """The results of a job's runs that have ended on a standby cluster after `since`. `state` holds only their counts,
+    their newest status and problem, and finished parent runs. `changes` counts the updates of `state`."""
+
+    since: TimeNs
+    changes: int
+    state: JobState
+
+    @property
+    def version(self) -> tuple[int, int]:
+        """A sort key that is larger for newer results."""
+        return self.since, self.changes
+
+
+class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A job's counters, its newest results, and how far the leader has scheduled it. As in Dkron, the counters count
+    executions: every node and every attempt."""
+
+    adopted: TimeNs = 0
+    """The `since` of the revision that the leader schedules by. All fires of earlier revisions are decided."""
+    decided: TimeNs = 0
+    """All fires up to this time are decided, even if a backlog in `Cursor.sweeps` includes them."""
+    adopting: Adoption | None = None
+    settled: tuple[TimeNs, ...] = ()
+    """Fires after `adopted` that were decided by an earlier revision, before the leader saw the new one."""
+    early: Early | None = None
+    success_count: int = 0
+    error_count: int = 0
+    last_success: TimeNs | None = None
+    last_error: TimeNs | None = None
+    missed_count: int = 0
+    """Runs that should have started but could not: no suitable node was available, or it was too late."""
+    last_missed: TimeNs | None = None
+    last_good: RunMark | None = None
+    """The execution that succeeded last."""
+    last_bad: RunMark | None = None
+    """The execution that failed last."""
+    status: JobStatus = JobStatus.UNTRIGGERED
+    status_group: int = 0
+    """The run that `status` describes. An older run that ends later does not replace it."""
+    check: CheckStatus = CheckStatus.NONE
+    """The worst Nagios status of that run. It is empty if the job is not a monitoring check."""
+    purge: TimeNs = 0
+    """If a deleted job had this name, the time up to which its history and edits still have to be deleted."""
+    kept: bool = False
+    """Whether that purge is delayed, so that the result of an ephemeral job can still be read."""
+    met: tuple[ParentRun, ...] = ()
+    """Parents' runs that have met their condition and wait for those of other parents, oldest first."""
+    backfill: BackfillProgress | None = None
+    """The progress of the job's newest backfill."""
+    spent: bool = False
+    """Whether the job is ephemeral and has succeeded. It does not fire any more, and is about to be deleted."""
+    figures: Figures = Figures()
+    """The statistics for the job's metrics."""
+    outage: Outage | None = None
+    """The job's newest outage, also after it has ended."""
+    flapping: Flapping | None = None
+    """The series of closely spaced outages to which `outage` belongs."""
+    told: Told | None = None
+    """The recipients who were notified of these outages."""
+    pace: Pace | None = None
+    overlaps: int = 0
+    """How many runs were skipped or replaced since the last success."""
+    longest: DurationNs = 0
+    """The duration of the longest successful run."""
+    durations: tuple[DurationNs, ...] = ()
+    """The durations of the newest successful runs, oldest first."""
+    outputs: int = 0
+    """How many successful runs in a row wrote output."""
+    imported: tuple[TimeNs, str] = (0, "")
+    """The end time and the id of the last run that was imported from another scheduler and counted."""
+    shadow_until: TimeNs = 0
+    """When the job last stopped being a shadow (see `Job.shadow`), or 0 if it never did."""
+    leftovers: Leftovers | None = None
+    """On a standby cluster, the results that the active cluster has yet to merge into its state."""
+    absorbed: Leftovers | None = None
+    """The newest results from a standby cluster that were merged into this state."""
+
+    @property
+    def ended_count(self) -> int:
+        """The number of executions that have ended, and of runs that were missed."""
+        return self.success_count + self.error_count + self.missed_count
+
+    @property
+    def flaps(self) -> bool:
+        return self.flapping is not None and self.flapping.lasts
+
+    @property
+    def in_trouble(self) -> bool:
+        return self.flaps or (self.outage is not None and not self.outage.ended)
+
+
+def last_of(state: JobState) -> RunMark | None:
+    ended = [mark for mark in (state.last_good, state.last_bad) if mark is not None]
+    return max(ended, key=lambda mark: mark.finished, default=None)

@@ -1,0 +1,90 @@
+"""The leader's index of the runs in the store: waiting, in flight, or finished but not yet moved to the history."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator
+
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.model.runs.execution import Execution, State
+from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state.run_queue import RunQueue
+from dkronpy.core.values.units import TimeNs
+
+
+class RunTable(dict[tuple[str, int], Run]):
+    """The runs by (job, group), where the group is the run's id within the job. Change the table only through the
+    methods below, which keep the indexes and the queue in step with it."""
+
+    def __init__(self, queue: RunQueue) -> None:
+        super().__init__()
+        self._queue = queue
+        self._by_job: dict[str, set[int]] = {}
+        self.in_flight: dict[str, set[int]] = {}
+        """The groups of the runs that have started and not ended, by job."""
+        self.retries: list[tuple[TimeNs, Key]] = []
+        """A heap of retries with the time at which they start."""
+
+    def add_run(self, run: Run) -> None:
+        self[run.job, run.group] = run
+        self._by_job.setdefault(run.job, set()).add(run.group)
+        if (placeholder := run.placeholder) is not None:
+            self._queue.add(run.job, run.group, placeholder.not_before)
+        elif not run.complete:
+            self.in_flight.setdefault(run.job, set()).add(run.group)
+            self._queue.take(run.concurrency_group)
+        for key, execution in run.executions.items():
+            if execution.state is State.QUEUED and not execution.waits:
+                heapq.heappush(self.retries, (execution.not_before, key))
+
+    def end_run(self, run: Run) -> None:
+        """Note that a run is no longer in flight, and free its slot in a concurrency group."""
+        groups = self.in_flight.get(run.job)
+        if groups is None or run.group not in groups:
+            return
+        self._queue.release(run.concurrency_group)
+        groups.discard(run.group)
+        if not groups:
+            del self.in_flight[run.job]
+
+    def remove_run(self, job: str, group: int) -> None:
+        """Forget a run that leaves the store."""
+        del self[job, group]
+        groups = self._by_job[job]
+        groups.discard(group)
+        if not groups:
+            del self._by_job[job]
+
+    def placeholder(self, job: str, group: int) -> Execution:
+        """Return the execution without a node that stands for a queued run."""
+        placeholder = self[job, group].placeholder
+        assert placeholder is not None, "only runs with a placeholder are in the queue"
+        return placeholder
+
+    def dequeue(self, placeholder: Execution) -> None:
+        """Take a run from the queue because it starts. Its executions will replace the placeholder."""
+        self._queue.remove(placeholder.job, placeholder.group)
+        self.remove_run(placeholder.job, placeholder.group)
+
+    def of_job(self, job: str) -> Iterator[Run]:
+        return (self[job, group] for group in self._by_job.get(job, ()))
+
+    def of_execution(self, key: Key) -> Run | None:
+        return self.get((key[0], key[1]))
+
+    def execution(self, key: Key) -> Execution | None:
+        run = self.of_execution(key)
+        return None if run is None else run.executions.get(key)
+
+    def executions_in_flight(self, job: str) -> Iterator[Execution]:
+        """Yield all executions of the job's runs in flight, including the executions that have ended."""
+        for group in self.in_flight.get(job, ()):
+            yield from self[job, group].executions.values()
+
+    def dispatched(self) -> Iterator[Execution]:
+        """Yield the unfinished executions that a node has or should have. Runs that another scheduler started are left
+        out, even if their host is a node."""
+        for job in self.in_flight:
+            for execution in self.executions_in_flight(job):
+                if execution.state in (State.DISPATCHED, State.RUNNING) and not execution.reported:
+                    yield execution
