@@ -1,4 +1,4 @@
-"""How packages extend dkronpy: they name a class in an entry point.
+"""The public interface for plug-ins. A package extends dkronpy by naming a class in an entry point.
 
 The group `dkronpy.notifiers` is for subclasses of `Notifier`, `dkronpy.processors` for those of `Processor`, and
 `dkronpy.executors` for those of `dkronpy.executors.Executor`."""

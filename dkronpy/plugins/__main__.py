@@ -1,4 +1,5 @@
-"""`python -m dkronpy.plugins`: let a notifier or a processor do one task, which standard input has."""
+"""`python -m dkronpy.plugins` runs a notifier or processor plug-in once, for a server. It reads a `Task` from standard
+input, and writes an `Answer` to standard output."""
 
 from __future__ import annotations
 
@@ -18,22 +19,22 @@ from dkronpy.plugins.packaged import find, read
 
 def main() -> None:
     task = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Task)
-    signal.alarm(math.ceil(task.timeout) + 1)  # the server may be gone
-    answers = os.dup(1)
-    os.dup2(2, 1)  # what the plug-in prints is no answer
+    signal.alarm(math.ceil(task.timeout) + 1)  # ends this process even if the server that would kill it has died
+    answer_fd = os.dup(1)
+    os.dup2(2, 1)  # so that the plug-in's prints can't corrupt the answer
     os.chdir("/")
     try:
-        answer = Answer(asyncio.run(_done(task)) or "")
+        answer = Answer(asyncio.run(_run_task(task)) or "")
     except (Failed, BrokenError) as error:
         answer = Answer(failure=str(error) or "it failed")
     except Exception as error:  # noqa: BLE001 - whatever a package's code raises
         traceback.print_exc()
         answer = Answer(failure=f"it raised {error!r}, see this server's log")
-    with os.fdopen(answers, "wb") as file:
+    with os.fdopen(answer_fd, "wb") as file:
         file.write(msgspec.msgpack.encode(answer))
 
 
-async def _done(task: Task) -> str | None:
+async def _run_task(task: Task) -> str | None:
     plugin = find(task.kind, task.name)
     options, problems = read(task.kind, task.name, plugin, task.config)
     if options is None:

@@ -1,4 +1,5 @@
-"""What plug-ins are, and the tasks that they get."""
+"""Defines the base classes of plug-ins, and the data that they get. A *notifier* delivers alerts to users, and a
+*processor* handles the output of finished executions."""
 
 from __future__ import annotations
 
@@ -12,14 +13,12 @@ import msgspec
 from dkronpy.plugins import options
 from dkronpy.plugins.options import Duration
 
-# ---- What notifiers and processors are, and what all plug-ins have in common.
-
 O = TypeVar("O", bound=options.Options)  # noqa: E741
 
 
 class Failed(Exception):
-    """Says why something can't be done. An executor ends its run as failed with it: the message is added to the output,
-    and the run gets the exit code."""
+    """A plug-in raises this error to say why its work failed. If an executor raises it, the execution fails with
+    `exit_code`, and the message is added to the output."""
 
     def __init__(self, message: str, exit_code: int = 1) -> None:
         super().__init__(message)
@@ -27,7 +26,8 @@ class Failed(Exception):
 
 
 class Plugin(ABC, Generic[O]):
-    """The docstring of a subclass describes it to users, and its type parameter has its options."""
+    """The base class of all plug-ins. A subclass's docstring is shown to users, and its type argument, as in
+    `Notifier[MyOptions]`, is the class of its options."""
 
     Options: ClassVar[type[options.Options]] = options.Options
 
@@ -45,27 +45,27 @@ class Message(msgspec.Struct, frozen=True):
     """A notification. It has the fields that web hooks get."""
 
     id: str
-    """The same if the message is sent again."""
+    """The id stays the same if the message is sent again."""
     event: str
     """`failure`, `reminder`, `recovery` or `test`."""
     topic: str
-    """What it is about, such as `job backup`. A recovery has the topic of the failure that it ends."""
+    """The subject, such as `job backup`. A recovery has the topic of the failure that it ends."""
     title: str
     text: str
     """Plain text, which begins with the title."""
     url: str
-    """The page about it in the dashboard; "" if the servers don't know their address."""
+    """The URL of the subject's page in the dashboard, or "" if the servers don't know their address."""
     job: str
-    """"" if it is about several jobs or the cluster."""
+    """The job's name, or "" if the message is about several jobs or the cluster."""
     jobs: Sequence[Mapping[str, Any]]
     more: int
-    """How many further jobs are affected."""
+    """The number of affected jobs that `jobs` leaves out."""
     channel: str
     made_at: str
 
 
 class Notifier(Plugin[O]):
-    """Delivers the messages of a channel. Each message gets a process of its own on a server, and a minute."""
+    """Delivers the messages of an alert channel. Each message is sent by a new process on a server, within a minute."""
 
     def __init__(self, options: O) -> None:
         self.options = options
@@ -93,7 +93,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """Identifies the execution in the whole cluster. It is the same if the processor runs again."""
     node: str
     attempt: int
-    """From 1. Higher numbers are retries."""
+    """The first attempt is 1. Higher numbers are retries."""
     success: bool
     state: str
     """Such as `success`, `failed` or `timed_out`."""
@@ -104,7 +104,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Processor(Plugin[P]):
-    """Gets each execution of a job with its output. Each of them has a process of its own on the leader."""
+    """Handles each finished execution of a job and its output, in a new process on the leading server."""
 
     Options: ClassVar[type[ProcessorOptions]] = ProcessorOptions
 
@@ -115,14 +115,14 @@ class Processor(Plugin[P]):
     async def process(self, result: Result, output: BinaryIO) -> str | None:
         """Do the work. Raise Failed if that is not possible: it is tried again, and the history keeps the output.
 
-        Return None, or a text that replaces the output in the history, such as where it is now."""
+        Return None, or a text that replaces the output in the history, such as the URL of an uploaded copy."""
 
 
-# ---- What a server and the process of a notifier or a processor tell each other.
+# ---- The messages between a server and the process of a notifier or a processor.
 
 
 class Task(msgspec.Struct, frozen=True):
-    """What the process reads from its standard input."""
+    """The request that a plug-in's process reads from standard input. `timeout` is in seconds."""
 
     kind: str
     name: str
@@ -135,7 +135,7 @@ class Task(msgspec.Struct, frozen=True):
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What the process writes to its standard output."""
+    """The response that a plug-in's process writes to standard output."""
 
     note: str = ""
     """The text that a processor returns."""

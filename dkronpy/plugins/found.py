@@ -1,4 +1,4 @@
-"""Finds the classes that packages offer."""
+"""Finds and imports the plug-in classes that installed packages declare as entry points."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ EXECUTORS: Final = "dkronpy.executors"
 
 
 class BrokenError(ImportError):
-    """A package offers something that can't be used."""
+    """A package declares a plug-in that can't be used."""
 
 
 def offered(group: str, own: Iterable[EntryPoint] = ()) -> Mapping[str, EntryPoint]:
-    """Return the entry points of a group by name: those of installed packages, and dkronpy's `own`, which win."""
+    """Return a group's entry points by name. The built-in entries in `own` override entries of installed packages."""
     from importlib.metadata import entry_points  # slow to import, and an executor of dkronpy's own doesn't need it
 
-    ours = {entry.name: entry for entry in own}
-    theirs: dict[str, EntryPoint] = {}
+    built_in = {entry.name: entry for entry in own}
+    installed: dict[str, EntryPoint] = {}
     try:
-        theirs = {entry.name: entry for entry in entry_points(group=group)}
+        installed = {entry.name: entry for entry in entry_points(group=group)}
     except Exception as error:  # noqa: BLE001 -- one package with broken metadata hides all the others
         report(f"only dkronpy's own {group} can be used, because a package is broken: {error!r}")
-    for name in ours.keys() & theirs.keys():
-        report(f"{group} {name} of {package(theirs[name])} is ignored: dkronpy has its own")
-    return {**theirs, **ours}
+    for name in built_in.keys() & installed.keys():
+        report(f"{group} {name} of {package(installed[name])} is ignored: dkronpy has its own")
+    return {**installed, **built_in}
 
 
 def load(entry: EntryPoint, base: type[Any]) -> type[Any]:

@@ -1,4 +1,4 @@
-"""Options that are declared as the fields of a class:
+"""Describes and parses the options of plug-ins, which are declared as the fields of a class:
 
     class PingOptions(Options):
         host: Annotated[str, "The host to ping."]
@@ -29,12 +29,12 @@ Size: TypeAlias = Annotated[int, OptionType.SIZE]
 Command: TypeAlias = Annotated[tuple[str, ...], OptionType.COMMAND]
 """A program and its arguments; written as a list, or as words in a shell."""
 Secret: TypeAlias = Annotated[str, OptionType.SECRET]
-"""A text that nobody can read back, such as a password or a token."""
+"""A text that the API never returns, such as a password or a token."""
 PrivateKey: TypeAlias = Annotated[str, OptionType.KEY]
-"""A private key, which nobody can read back, or the path of a file that has it."""
+"""A private key, which the API never returns, or the path of a key file."""
 
-_SHORTEST_SECRET: Final = 4
-"""Characters. Shorter ones would be found in the words of a message."""
+_MIN_MASKED_CHARS: Final = 4
+"""Shorter secrets aren't masked in error messages, because they would match parts of ordinary words."""
 _T = TypeVar("_T", bound="Options")
 
 
@@ -43,7 +43,7 @@ class Options(msgspec.Struct, frozen=True, kw_only=True):
     channel. The message names the option and the fix, as in "port: must be below 65536"."""
 
 
-_TYPES: Final[Mapping[object, OptionType]] = {
+_OPTION_TYPES: Final[Mapping[object, OptionType]] = {
     str: OptionType.TEXT,
     int: OptionType.INTEGER,
     float: OptionType.NUMBER,
@@ -54,30 +54,34 @@ _TYPES: Final[Mapping[object, OptionType]] = {
 
 
 def described(options: type[Options]) -> tuple[Option, ...]:
-    """Describe the fields of a class, those that it inherits last. Raises TypeError for a field that can't be an
-    option."""
+    """Describe the options of a class, with inherited options last. Raises TypeError for a field of an unsupported
+    type."""
     hints = get_type_hints(options, include_extras=True)
 
     classes = [base for base in options.__mro__ if issubclass(base, Options)]
 
-    def age(field: msgspec.structs.FieldInfo) -> int:
+    def depth(field: msgspec.structs.FieldInfo) -> int:
         return sum(field.name in base.__struct_fields__ for base in classes)
 
-    return tuple(_option(field, hints[field.name]) for field in sorted(msgspec.structs.fields(options), key=age))
+    return tuple(
+        _describe_field(field, hints[field.name]) for field in sorted(msgspec.structs.fields(options), key=depth)
+    )
 
 
-def _option(field: msgspec.structs.FieldInfo, hint: Any) -> Option:
-    plain, notes = (get_args(hint)[0], get_args(hint)[1:]) if get_origin(hint) is Annotated else (hint, ())
-    choices = cast("tuple[str, ...]", get_args(plain)) if get_origin(plain) is Literal else ()
-    type = next((note for note in notes if isinstance(note, OptionType)), None) or _TYPES.get(str if choices else plain)
+def _describe_field(field: msgspec.structs.FieldInfo, hint: Any) -> Option:
+    base_type, *metadata = get_args(hint) if get_origin(hint) is Annotated else (hint,)
+    choices = cast("tuple[str, ...]", get_args(base_type)) if get_origin(base_type) is Literal else ()
+    type = next((item for item in metadata if isinstance(item, OptionType)), None) or _OPTION_TYPES.get(
+        str if choices else base_type
+    )
     if type is None:
-        raise TypeError(f"option {field.name} can't have the type {plain}: see dkronpy.plugins.options")
-    description = next((note for note in notes if isinstance(note, str) and not isinstance(note, OptionType)), "")
-    default = "" if field.required else _as_text(field, type)
+        raise TypeError(f"option {field.name} can't have the type {base_type}: see dkronpy.plugins.options")
+    description = next((item for item in metadata if isinstance(item, str) and not isinstance(item, OptionType)), "")
+    default = "" if field.required else _format_default(field, type)
     return Option(field.encode_name, type, description, field.required, default, choices)
 
 
-def _as_text(field: msgspec.structs.FieldInfo, type: OptionType) -> str:
+def _format_default(field: msgspec.structs.FieldInfo, type: OptionType) -> str:
     value = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
     if not value:
         return ""
@@ -103,20 +107,24 @@ def describe(name: str, plugin: type[Any], package: str = "") -> Description:
 def read_options(
     name: str, plugin: type[Any], path: str, config: Mapping[str, str]
 ) -> tuple[Any, Sequence[tuple[str, str]]]:
-    """Return a plug-in's options in a config; None if there are problems, as (field below `path`, message that names
-    the fix). Ignores unknown ones. No message has the value of a secret."""
+    """Parse a plug-in's options from `config`, ignoring unknown keys. Return (the options, []), or (None, the
+    problems). A problem is (a field below `path`, a message that names the fix). Secrets are masked in the messages."""
     description = describe(name, plugin)
     values, problems = description.read(path, config)
-    options, problems = (None, problems) if problems else _made(plugin.Options, values, path)
+    options = None
+    if not problems:
+        options, problems = _instantiate(plugin.Options, values, path)
     for option in description.options if problems else ():
-        if option.type.is_secret and len(text := config.get(option.name, "")) >= _SHORTEST_SECRET:
+        if option.type.is_secret and len(text := config.get(option.name, "")) >= _MIN_MASKED_CHARS:
             problems = [(field, what.replace(text, "***").replace(repr(text)[1:-1], "***")) for field, what in problems]
     return options, problems
 
 
-def _made(options: type[_T], values: Mapping[str, Any], path: str) -> tuple[_T | None, Sequence[tuple[str, str]]]:
-    """Return the options with these values, and the problem that their own check finds, as (field below `path`,
-    message)."""
+def _instantiate(
+    options: type[_T], values: Mapping[str, Any], path: str
+) -> tuple[_T | None, Sequence[tuple[str, str]]]:
+    """Create the options from parsed values. A ValueError of `__post_init__` becomes a problem, as in
+    `read_options`."""
     names = {field.encode_name: field.name for field in msgspec.structs.fields(options)}
     try:
         return options(**{names[name]: value for name, value in values.items()}), []

@@ -1,4 +1,5 @@
-"""Finds the notifiers and processors of packages."""
+"""Finds and registers the plug-ins of installed packages that deliver alerts (notifiers) or handle output
+(processors)."""
 
 from __future__ import annotations
 
@@ -21,8 +22,9 @@ class PluginKind(NamedTuple):
 
     base: type[AnyPlugin]
     known: Packaged
+    """The registry against which jobs or alert channels are validated."""
     path: str
-    """Where the options are in a definition."""
+    """The field of a job or alert channel that holds the options. `{}` stands for the plug-in's name."""
     taken: Collection[str] = ()
     """The names that dkronpy uses itself."""
 
@@ -36,34 +38,34 @@ KINDS: Final = {
 
 
 def learn() -> None:
-    """Make the notifiers and processors that are installed known to this process, and log which can't be used."""
-    for kind, (base, known, _, taken) in KINDS.items():
-        for name, entry in _entries(kind).items():
+    """Register the installed notifiers and processors in this process, and log each one that can't be used."""
+    for kind, (base, registry, _, reserved_names) in KINDS.items():
+        for name, entry in _find_entry_points(kind).items():
             try:
-                if name in taken:
+                if name in reserved_names:
                     raise BrokenError("dkronpy has its own")
                 plugin = load(entry, base)
-                known.learn(describe(name, plugin, package(entry)), partial(_problems, kind, name, plugin))
+                registry.learn(describe(name, plugin, package(entry)), partial(_validate, kind, name, plugin))
             except Exception as error:  # noqa: BLE001 -- whatever is wrong with a package
                 report(f"{kind} {name} can't be used: {error}")
 
 
-def _entries(kind: str) -> Mapping[str, EntryPoint]:
+def _find_entry_points(kind: str) -> Mapping[str, EntryPoint]:
     return offered(f"dkronpy.{kind}s")
 
 
 def find(kind: str, name: str) -> type[AnyPlugin]:
     """Return the class of a plug-in. Raises BrokenError."""
-    entry = _entries(kind).get(name)
+    entry = _find_entry_points(kind).get(name)
     if entry is None:
         raise BrokenError(f"this server has no {kind} {name}: install its package on every server")
     return load(entry, KINDS[kind].base)
 
 
 def read(kind: str, name: str, plugin: type[AnyPlugin], config: Mapping[str, str]) -> tuple[Options | None, Problems]:
-    """Return the options in a config; None if there are problems."""
+    """Parse a plug-in's options. Return (the options, []), or (None, the problems)."""
     return read_options(name, plugin, KINDS[kind].path.format(name), config)
 
 
-def _problems(kind: str, name: str, plugin: type[AnyPlugin], config: Mapping[str, str]) -> Problems:
+def _validate(kind: str, name: str, plugin: type[AnyPlugin], config: Mapping[str, str]) -> Problems:
     return read(kind, name, plugin, config)[1]

@@ -1,4 +1,4 @@
-"""Lets a notifier or a processor work in a process of its own, so that it can't harm the server."""
+"""Runs a plug-in that delivers alerts or handles output in a child process, so that it can't harm the server."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from dkronpy.runner.shell import inherited
 
 
 async def work(task: Task, output: BinaryIO | None = None) -> str:
-    """Let the plug-in do its work, and return its answer. What it prints goes to this process's standard error. Raises
-    Failed with a message that may contain anything."""
+    """Run the task, and return the text that the plug-in returns. The plug-in's prints go to this process's standard
+    error. Raises Failed with the plug-in's own message, which may contain secrets."""
     files: list[int] = [] if output is None else [output.fileno()]
-    given, env = msgspec.msgpack.encode(task), inherited(os.environ)
+    request, env = msgspec.msgpack.encode(task), inherited(os.environ)
     try:
         async with asyncio.timeout(task.timeout):
-            process = await run_child("dkronpy.plugins", task.kind, task.name, given=given, pass_fds=files, env=env)
+            process = await run_child("dkronpy.plugins", task.kind, task.name, given=request, pass_fds=files, env=env)
     except TimeoutError:
         raise Failed(f"it took more than {task.timeout:g} s") from None
     if not process.stdout:

@@ -1,5 +1,4 @@
-"""The runner: a process of its own that starts the jobs' processes, keeps their output, and outlives the agent.
+"""The runner is the process on each node that starts the jobs' processes and keeps their output. It is separate from
+the node's main process, the agent, so that jobs survive a restart of the agent.
 
-If a start needs a network drive (`system/mounts.py`), the run's own process takes the steps that may hang
-(`command.py`). A node that isn't root changes users with capabilities, which the agent passes only to its runner
-(`system/rights.py`). If a runner dies, `deaths.py` passes the cause to the agent and to the next runner."""
+`runner.py` serves the agent, `executions.py` tracks each execution, and `supervisor.py` watches its processes."""

@@ -1,11 +1,10 @@
-"""`python -m dkronpy.runner --spool DIR`: start a runner in the background.
+"""`python -m dkronpy.runner --spool DIR` starts a runner, the process that runs a node's jobs, in the background.
 
-Exits with 0 once the runner serves. Standard output then has the name of its slot, followed by the slots of earlier
-runners that still have executions. Exits with 1 if the runner can't start, with the reason on standard error.
+The command exits with 0 once the runner listens. It prints the runner's slot (its directory, see `slots.py`), and then
+the slots of earlier runners that still have executions. On failure it exits with 1 and writes the reason to stderr.
 
-A runner may outlive the files it was started from. So it imports everything at the start, including modules that the
-standard library would import on demand.
-"""
+An upgrade may replace the source files while a runner lives. So the runner imports everything at the start, including
+modules that the standard library would import on demand."""
 
 from __future__ import annotations
 
@@ -30,12 +29,12 @@ from dkronpy.util.loops import Separated
 
 log = logging.getLogger(__name__)
 
-_SERVES: Final = "serves"
-_LONGEST_LOG: Final = 1 << 20  # bytes; a longer log is emptied at the start
+_READY_MARKER: Final = "serves"
+_MAX_LOG_BYTES: Final = 1 << 20  # A longer log is emptied at the start.
 
 
 class _RunnerLoop(Separated, asyncio.SelectorEventLoop):
-    """The runner's event loop."""
+    """An event loop with separate threads for each blocking function, so that a hanging call delays no other work."""
 
 
 def main() -> int:
@@ -51,19 +50,19 @@ def main() -> int:
         return _run(path, open(sender, "w", encoding="utf-8"))
     os.close(sender)
     with open(receiver, encoding="utf-8") as file:
-        answer = file.read()
-    if answer.startswith(_SERVES):
-        sys.stdout.write(answer.removeprefix(_SERVES))
+        report = file.read()
+    if report.startswith(_READY_MARKER):
+        sys.stdout.write(report.removeprefix(_READY_MARKER))
         return 0
-    if not answer:
+    if not report:
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-        answer = f"{runner_died(describe_exit(code))} while starting\n"
-    sys.stderr.write(answer)
+        report = f"{runner_died(describe_exit(code))} while starting\n"
+    sys.stderr.write(report)
     return 1
 
 
 def _run(path: Path, parent: TextIO) -> int:
-    """Serve the spool, and report to `parent` that the runner has started or why it can't. Returns the exit status."""
+    """Run the runner, and return its exit status. Report to `parent` that it has started, or why it can't."""
     try:
         os.chdir("/")
         rights.withhold()
@@ -74,12 +73,12 @@ def _run(path: Path, parent: TextIO) -> int:
         if parent.closed:
             record_cause(path, describe_exception(error))
         else:
-            parent.write(f"{_why_not_started(path, error)}\n")
+            parent.write(f"{_describe_start_failure(path, error)}\n")
             parent.close()
         return 1
 
 
-def _why_not_started(path: Path, error: Exception) -> str:
+def _describe_start_failure(path: Path, error: Exception) -> str:
     match error:
         case RunnerError():
             return str(error)
@@ -90,7 +89,7 @@ def _why_not_started(path: Path, error: Exception) -> str:
 
 
 async def _serve(path: Path, parent: TextIO) -> int:
-    _write_log_to(path)
+    _redirect_standard_streams(path)
     environment = inherited(os.environ)
     prove_start(environment)
     with one_at_a_time(path):
@@ -99,20 +98,20 @@ async def _serve(path: Path, parent: TextIO) -> int:
         runner = Runner(spool, takeover, environment)
         await runner.listen()
         keep_spare(path)
-    parent.write("\n".join([_SERVES, *(slot.name for slot in (takeover.slot, *takeover.earlier))]))
+    parent.write("\n".join([_READY_MARKER, *(slot.name for slot in (takeover.slot, *takeover.earlier))]))
     parent.close()
     await runner.serve()
     return 1 if runner.failed else 0
 
 
-def _write_log_to(spool: Path) -> None:
+def _redirect_standard_streams(spool: Path) -> None:
     """Send standard output, standard error and the log to a file in the spool. Make standard input empty."""
     spool.mkdir(mode=0o700, parents=True, exist_ok=True)
     log_file = os.open(spool / "runner.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-    if os.fstat(log_file).st_size > _LONGEST_LOG:
+    if os.fstat(log_file).st_size > _MAX_LOG_BYTES:
         os.ftruncate(log_file, 0)
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    for source, target in ((nothing, 0), (log_file, 1), (log_file, 2)):
+    devnull = os.open(os.devnull, os.O_RDONLY)
+    for source, target in ((devnull, 0), (log_file, 1), (log_file, 2)):
         os.dup2(source, target, inheritable=False)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     faulthandler.enable()  # a crash in C code leaves a traceback, too

@@ -1,9 +1,8 @@
-"""The steps of starting a command that touch the job's own paths.
+"""Changes to a job's working directory and finds its program: the parts of a start that touch the job's own paths.
 
-The runner takes them itself, unless a path is on a network drive, which may hang. Then the run's process begins as this
-script, takes the steps, and becomes the command. So only the run waits, and it can time out and be killed like any
-other. The script imports little, to start quickly.
-"""
+The runner (the process that starts a node's jobs) normally calls these functions itself. But a path on a network drive
+may hang. The runner then starts this file as a script, which does the same work and executes the command. So only that
+job waits, and it can still time out or be killed. The script imports little, to start quickly."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ class NotStartedError(RuntimeError):
 
 
 def enter(cwd: str, preferred: str, env: dict[str, str]) -> None:
-    """Change to the `preferred` directory if there is one, else to `cwd`. Both may be empty."""
+    """Change to the `preferred` directory if it exists, and otherwise to `cwd`. Both may be empty."""
     if preferred and os.path.isdir(preferred):
         cwd = env["PWD"] = preferred
     try:
@@ -47,32 +46,38 @@ def is_program(path: str) -> bool:
 
 
 def locate(program: str, env: dict[str, str]) -> str:
-    """Return the path of a program."""
-    if path := program if "/" in program else next(filter(is_program, places(program, env)), ""):
+    """Return the path of a program, searching PATH as a shell does. Raises NotStartedError."""
+    if "/" in program:
+        return program
+    if path := next(filter(is_program, places(program, env)), ""):
         return path
     hint = "to run a shell command line, set shell to true"
-    raise NotStartedError(f"command not found: {_shown(program)} is in no directory of PATH; {hint}", 127)
+    raise NotStartedError(f"command not found: {_quote_program(program)} is in no directory of PATH; {hint}", 127)
 
 
 def explain(error: Exception, program: str) -> NotStartedError:
-    """Explain the error to the person who wrote the job."""
+    """Convert an error from starting `program` into a message that the job's author can act on."""
     if not isinstance(error, OSError):
         return NotStartedError(f"can't start the command: {error}")
     reason = error.strerror or str(error)
     match error.errno:
         case errno.ENOENT if os.path.exists(program):
-            return NotStartedError(f"can't execute {_shown(program)}: the interpreter in its #! line is missing", 126)
+            return NotStartedError(
+                f"can't execute {_quote_program(program)}: the interpreter in its #! line is missing", 126
+            )
         case errno.ENOENT | errno.ENOTDIR:
-            return NotStartedError(f"command not found: {_shown(program)}", 127)
+            return NotStartedError(f"command not found: {_quote_program(program)}", 127)
         case errno.ENOEXEC:
-            return NotStartedError(f"can't execute {_shown(program)}: add a #! line to it, or set shell to true", 126)
+            return NotStartedError(
+                f"can't execute {_quote_program(program)}: add a #! line to it, or set shell to true", 126
+            )
         case errno.EACCES | errno.EISDIR | errno.E2BIG | errno.ETXTBSY:
-            return NotStartedError(f"can't execute {_shown(program)}: {reason}", 126)
+            return NotStartedError(f"can't execute {_quote_program(program)}: {reason}", 126)
         case _:
             return NotStartedError(f"can't start the command: {reason}")
 
 
-def _shown(program: str) -> str:
+def _quote_program(program: str) -> str:
     return repr(program if len(program) <= 100 else program[:100] + "…")
 
 
@@ -80,7 +85,7 @@ def _shown(program: str) -> str:
 
 
 def _replace_input(payload: bytes | None) -> None:
-    """Standard input is a file in memory. Let it hold only the payload."""
+    """Overwrite standard input, an in-memory file that described the command, with the job's own input."""
     if payload is None:
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         return
@@ -91,8 +96,8 @@ def _replace_input(payload: bytes | None) -> None:
     os.lseek(0, 0, os.SEEK_SET)
 
 
-def _become_command() -> None:
-    """Standard input describes the command. Raises NotStartedError."""
+def _exec_command() -> None:
+    """Replace this process with the command that standard input describes. Raises NotStartedError."""
     argv, env, cwd, preferred, payload, account = marshal.load(sys.stdin.buffer)
     try:
         _replace_input(payload)
@@ -101,6 +106,7 @@ def _become_command() -> None:
         if account:
             uid, gid, groups = account
             os.fchown(1, uid, gid)  # lets the process open /dev/stdout
+            # The user changes last, because the new user may lack the right to change groups.
             os.setgroups(groups)
             os.setgid(gid)
             os.setuid(uid)
@@ -113,7 +119,7 @@ def _become_command() -> None:
 
 if __name__ == "__main__":
     try:
-        _become_command()
+        _exec_command()
     except NotStartedError as failure:
         os.write(1, f"dkron: {failure}\n".encode(errors="replace"))
         sys.exit(failure.exit_code or 126)

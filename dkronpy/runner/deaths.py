@@ -1,8 +1,7 @@
-"""Why a runner died.
+"""Records and describes why a runner (the process that runs a node's jobs) died.
 
-A runner that fails writes its exception into a file in the spool. If it is killed, its agent writes what it can find
-out. The next runner adds the cause to the errors of the runs that are lost, and deletes the file.
-"""
+A failing runner writes its exception to a file in the spool, its data directory. If the runner is killed, the agent
+writes the file instead. The next runner adds the cause to the errors of the lost executions, and deletes the file."""
 
 from __future__ import annotations
 
@@ -14,15 +13,15 @@ from typing import Final
 
 log = logging.getLogger(__name__)
 
-_FILE: Final = "runner.died"
-_LONGEST_CAUSE: Final = 200  # characters; it must fit into a run's error
+_CAUSE_FILE_NAME: Final = "runner.died"
+_MAX_CAUSE_CHARS: Final = 200  # The cause must fit into an execution's error.
 
 
 def describe_exception(error: BaseException, mask: Callable[[str], str] | None = None) -> str:
     """Return the exception's type and message in one short line. `mask` hides secrets."""
     text = ": ".join(filter(None, (type(error).__name__, str(error))))
     text = text.encode(errors="replace").decode()  # a file name may not be valid UTF-8
-    return " ".join((text if mask is None else mask(text)).split())[:_LONGEST_CAUSE]
+    return " ".join((text if mask is None else mask(text)).split())[:_MAX_CAUSE_CHARS]
 
 
 def describe_exit(code: int | None) -> str:
@@ -44,17 +43,17 @@ def signal_name(number: int) -> str:
 def record_cause(spool: Path, cause: str) -> None:
     """Leave the cause for the agent and the next runner, if the disk allows that."""
     try:
-        (spool / _FILE).write_text(cause, encoding="utf-8")
+        (spool / _CAUSE_FILE_NAME).write_text(cause, encoding="utf-8")
     except OSError as error:
         log.warning("can't record why the runner died: %s", error)
 
 
 def recorded_cause(spool: Path, *, delete: bool = False) -> str:
-    """Return the cause of a death that no runner has taken over yet, or "" if there is none."""
+    """Return why the last runner died. Return "" if none died, or if its successor has deleted the record."""
     try:
-        cause = (spool / _FILE).read_text(encoding="utf-8", errors="replace")
+        cause = (spool / _CAUSE_FILE_NAME).read_text(encoding="utf-8", errors="replace")
         if delete:
-            (spool / _FILE).unlink()
+            (spool / _CAUSE_FILE_NAME).unlink()
     except FileNotFoundError:
         return ""
     except OSError as error:

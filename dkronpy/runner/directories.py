@@ -1,4 +1,5 @@
-"""The directories of executions, and the output in them."""
+"""Manages the working directory that each execution of a job with the option `run_dir` gets. The runner writes a copy
+of the output there, and reads the *return data*: a small JSON or YAML result that the job may leave in a file."""
 
 from __future__ import annotations
 
@@ -11,6 +12,7 @@ import re
 import shutil
 import stat
 from collections.abc import Collection, Generator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -30,27 +32,26 @@ log = logging.getLogger(__name__)
 #
 # Empty directories are removed when the execution ends. Of the others, each job keeps the newest.
 
-_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+_YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 KEPT: Final = 100
 """How many non-empty directories each job keeps."""
-_RUN: Final = re.compile(r"[0-9]+-[0-9]+-.*", re.DOTALL)
-"""The name of an execution's directory. Whatever else is beside it belongs to the job."""
+_EXECUTION_DIRECTORY_PATTERN: Final = re.compile(r"[0-9]+-[0-9]+-.*", re.DOTALL)
+"""Matches the name of an execution's directory. Other entries belong to the job, and are never deleted."""
 MAX_RETURN_DATA: Final = 8000
-"""The most bytes of return data, both in its file and as JSON."""
+"""The limit applies both to the file and to its content as JSON."""
 
 
+@dataclass
 class Directories:
-    """The directories of one node. `data_dir` must be an absolute path."""
+    """Creates and deletes the directories of a node's executions. `data_dir` must be an absolute path."""
 
-    def __init__(self, data_dir: Path) -> None:
-        self.data_dir = data_dir
+    data_dir: Path
 
     def of_job(self, job: str) -> Path:
         """Return the parent directory of a job's executions."""
         return self.data_dir / "runs" / job
 
     def of_execution(self, key: Key) -> Path:
-        """Return an execution's directory."""
         job, group, attempt, node = key
         return self.of_job(job) / quote(execution_id(group, attempt, node), safe="")
 
@@ -62,7 +63,7 @@ class Directories:
         return path
 
     def give(self, key: Key, uid: int, gid: int) -> None:
-        """Give an execution's directory to another user. Raises OSError."""
+        """Make another user the owner of an execution's directory. Raises OSError."""
         path = self.of_execution(key)
         path.parent.parent.chmod(0o700)  # or `../..` would lead to the runs of other jobs
         path.chmod(0o755)  # whatever the umask: the runner still enters it
@@ -80,18 +81,20 @@ class Directories:
             return True
         return False
 
-    def prune(self, job: str, needed: Collection[str]) -> None:
-        """Delete a job's directories, except for the newest and the `needed` names. This may take long, so it must not
-        run in the event loop."""
+    def prune(self, job: str, in_use: Collection[str]) -> None:
+        """Delete a job's directories, except for the newest and the names `in_use`. This may take long, so don't call
+        it in the event loop."""
         try:
-            runs = sorted(filter(_RUN.fullmatch, os.listdir(self.of_job(job))), key=_age)
+            runs = sorted(
+                filter(_EXECUTION_DIRECTORY_PATTERN.fullmatch, os.listdir(self.of_job(job))), key=_chronological_key
+            )
         except FileNotFoundError:
             return
         except OSError as error:
             log.warning("can't delete old executions' directories: %s", error, extra={"job": job})
             return
         for name in runs[:-KEPT]:
-            if name not in needed:
+            if name not in in_use:
                 _delete(self.of_job(job) / name)
 
 
@@ -101,10 +104,12 @@ def read_return_data(directory: Path) -> tuple[str, str]:
     Returns (compact JSON, ""), or ("", the problem), or ("", "") if there is neither file."""
     for name in ("return_data.json", "return_data.yaml"):
         try:
-            text = _read(directory, name)
+            text = _read_regular_file(directory, name)
             if text is None:
                 continue
-            encoded = msgspec.json.encode(msgspec.json.decode(text) if name.endswith(".json") else _yaml(decoded(text)))
+            encoded = msgspec.json.encode(
+                msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decoded(text))
+            )
         except OSError as error:
             return "", f"{name} can't be read: {error.strerror}"
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues
@@ -115,21 +120,21 @@ def read_return_data(directory: Path) -> tuple[str, str]:
     return "", ""
 
 
-def _yaml(text: str) -> object:
-    """Return the value of a YAML text as PyYAML and dsari read it: `yes` is true."""
+def _parse_yaml(text: str) -> object:
+    """Parse YAML with PyYAML's rules, in which `yes` is true. Jobs written for the scheduler dsari rely on them."""
     parse_one(text)  # rejects what is nested or repeated too much for PyYAML
     try:
-        return yaml.load(text, _LOADER)
+        return yaml.load(text, _YAML_LOADER)
     except (ArithmeticError, LookupError, ValueError) as error:
         raise ValueError(f"a value does not fit its type ({error}): put it in quotes, without a tag") from error
 
 
-def _read(directory: Path, name: str) -> bytes | None:
+def _read_regular_file(directory: Path, name: str) -> bytes | None:
     """Return the content of a regular file, or None if it doesn't exist. Never blocks on a pipe and never follows a
     link, whatever the job has put there. Raises OSError, ValueError."""
     try:
-        with _inside(directory) as inside:
-            descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=inside)
+        with _open_as_owner(directory) as directory_fd:
+            descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=directory_fd)
     except FileNotFoundError:
         return None
     try:
@@ -144,8 +149,8 @@ def _read(directory: Path, name: str) -> bytes | None:
 
 
 @contextlib.contextmanager
-def _inside(directory: Path) -> Generator[int]:
-    """Open an execution's directory, and act as its owner. Raises OSError."""
+def _open_as_owner(directory: Path) -> Generator[int]:
+    """Yield a descriptor of an execution's directory, and meanwhile access files as its owner. Raises OSError."""
     descriptor = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
         with as_owner(descriptor):
@@ -154,8 +159,8 @@ def _inside(directory: Path) -> Generator[int]:
         os.close(descriptor)
 
 
-def _age(name: str) -> tuple[int, int, str]:
-    """Sort key: when the execution was due."""
+def _chronological_key(name: str) -> tuple[int, int, str]:
+    """Return a key that sorts the directories of executions from the oldest to the newest."""
     group, attempt, node = name.split("-", 2)
     return int(group), int(attempt), node
 
@@ -164,8 +169,9 @@ def _delete(directory: Path) -> None:
     """Delete a directory, or as much of it as possible."""
     problems = list[object]()
     try:
-        with _inside(directory) as inside:  # only empties it, so its last problem is that `.` can't be deleted
-            shutil.rmtree(".", onerror=lambda _function, _path, error: problems.append(error[1]), dir_fd=inside)
+        # The directory's owner can empty it, but only the runner can remove it. rmtree always fails on `.` itself.
+        with _open_as_owner(directory) as directory_fd:
+            shutil.rmtree(".", onerror=lambda _function, _path, error: problems.append(error[1]), dir_fd=directory_fd)
         directory.rmdir()
     except (OSError, RecursionError) as error:  # the job may have nested hundreds of directories
         problems.append(error)
@@ -174,41 +180,41 @@ def _delete(directory: Path) -> None:
 
 # ---- `output.txt`: the output of a run in the run's own directory, where scripts look for it.
 #
-# It is a copy. The spool itself can't be this file: it deletes the oldest output, and a job must not be able to change
-# what the spool holds. When the disk is full, the copy gives way to the spool.
+# The file is a copy of the output in the spool, the runner's own storage. The two must be separate, because the spool
+# drops the oldest output, and a job must not be able to change it. On a full disk, the copy is emptied first.
 #
 # A script such as `backup; mail ops < output.txt` opens the file before the runner has read the last lines from the
 # pipe. So the runner holds a lease on the file, see fcntl(2): the kernel tells it by SIGIO when a process opens the
 # file, and lets that process wait until the runner has written everything and gives up the lease.
 
-_NAME: Final = "output.txt"
+_OUTPUT_FILE_NAME: Final = "output.txt"
 LIMIT: Final = 64 << 20
-"""The most bytes of output in the file. It is kept with the run's directory, and a job must not fill the disk."""
-_LONGER: Final = f"\ndkron: this file ends here, after {LIMIT >> 20} MiB of output\n".encode()
-_REMOVED: Final = b"dkron: this file could not be written, so earlier output was removed from it\n"
+"""The file is kept with the run's directory, so without a limit a job could fill the disk."""
+_TRUNCATED_NOTE: Final = f"\ndkron: this file ends here, after {LIMIT >> 20} MiB of output\n".encode()
+_EMPTIED_NOTE: Final = b"dkron: this file could not be written, so earlier output was removed from it\n"
 
 
 class OutputFile:
-    """The file while the run goes on. Problems with it never stop the run."""
+    """Writes `output.txt` while an execution runs. A problem with the file never stops the execution."""
 
     def __init__(self, directory: Path) -> None:
         """Open the file in a run's directory, or create it. Raises OSError, also if the job has put something else in
         its place."""
-        path = directory / _NAME
+        path = directory / _OUTPUT_FILE_NAME
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
         self._path = path
         self._fd = os.open(path, flags, 0o644)
-        about = os.fstat(self._fd)
-        if not stat.S_ISREG(about.st_mode) or about.st_nlink != 1 or about.st_uid != os.geteuid():
+        status = os.fstat(self._fd)
+        if not stat.S_ISREG(status.st_mode) or status.st_nlink != 1 or status.st_uid != os.geteuid():
             self.close()
             raise FileExistsError(errno.EEXIST, "the job has replaced the file", str(path))
         os.fchmod(self._fd, 0o644)  # whatever the umask: the job may run as another user
-        self.size = about.st_size
+        self.size = status.st_size
         self._leased = False
 
     def lease(self) -> bool:
-        """Let every process that opens the file wait for `release`. The caller handles SIGIO. Return false if that must
-        be tried again later, because a process has the file open."""
+        """Make every process that opens the file wait for `release_lease`. The caller must handle SIGIO. Return false
+        if a process has the file open now, so that the caller must try again later."""
         if self._fd >= 0 and not self._leased:
             try:
                 fcntl.fcntl(self._fd, fcntl.F_SETLEASE, fcntl.F_WRLCK)
@@ -219,7 +225,7 @@ class OutputFile:
 
     @property
     def awaited(self) -> bool:
-        """Whether a process waits for `release`."""
+        """Whether a process is blocked in opening the file, until `release_lease`."""
         return self._leased and self._fd >= 0 and fcntl.fcntl(self._fd, fcntl.F_GETLEASE) != fcntl.F_WRLCK
 
     def release(self) -> None:
@@ -230,34 +236,32 @@ class OutputFile:
         self._leased = False
 
     def append(self, data: bytes) -> None:
-        """Write the next output."""
         if self._fd < 0 or self.size > LIMIT:
             return
-        left = memoryview(data)[: max(LIMIT - self.size, 0)]
-        whole = len(left) == len(data)
+        remaining = memoryview(data)[: max(LIMIT - self.size, 0)]
+        fits = len(remaining) == len(data)
         try:
-            while left:
-                written = os.write(self._fd, left)
+            while remaining:
+                written = os.write(self._fd, remaining)
                 self.size += written
-                left = left[written:]
-            if not whole:
-                self.size += os.write(self._fd, _LONGER)
+                remaining = remaining[written:]
+            if not fits:
+                self.size += os.write(self._fd, _TRUNCATED_NOTE)
         except OSError as error:
             self.give_way(error)
 
-    def give_way(self, why: OSError) -> None:
+    def give_way(self, error: OSError) -> None:
         """Free the space that the file takes, and write no more."""
         if self._fd < 0:
             return
-        log.warning("can't write %s: %s", self._path, why.strerror)
+        log.warning("can't write %s: %s", self._path, error.strerror)
         self.release()
         with contextlib.suppress(OSError):  # the log says what is wrong
             os.ftruncate(self._fd, 0)
-            os.write(self._fd, _REMOVED)
+            os.write(self._fd, _EMPTIED_NOTE)
         self.close()
 
     def close(self) -> None:
-        """Close the file. There is no more output."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1

@@ -1,5 +1,6 @@
-"""The executions of a runner: accepted, started, ended, acknowledged. The journal holds each step before it takes
-effect."""
+"""Tracks each execution in the runner. An execution is accepted from a *dispatch* (the leader's instruction to start
+it), starts, ends, and is *acknowledged* once the leader has stored its result. Each change is written to the runner's
+journal before it takes effect, so that another runner can continue after a crash."""
 
 from __future__ import annotations
 
@@ -18,6 +19,7 @@ from dkronpy.core.options.executors import HostedConfig, parse
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ConfigError
 from dkronpy.core.options.shell import ShellConfig
+from dkronpy.core.values.units import HOUR
 from dkronpy.runner.deaths import describe_exception, recorded_cause, runner_died
 from dkronpy.runner.directories import Directories, read_return_data
 from dkronpy.runner.http import HttpClient, Outcome
@@ -39,19 +41,19 @@ from dkronpy.runner.protocol import KNOWN, UNWRITABLE
 from dkronpy.runner.secret_values import KEY, Mask, lock, with_secrets
 from dkronpy.runner.shell import as_command
 from dkronpy.runner.spool import INLINE, Spool, note_line, spool_name
-from dkronpy.runner.supervisor import Supervisor
+from dkronpy.runner.supervisor import Listener, Supervisor
 from dkronpy.runner.system.process import boot_id
 from dkronpy.runner.system.users import Login, log_in, needs_login
 from dkronpy.runner.takeover import Takeover, unacknowledged
 
 log = logging.getLogger(__name__)
 
-_REMEMBERED: Final = 3600 * 10**9  # ns for which an acknowledged execution can't start again
-_GROWN_EVERY: Final = 0.25  # seconds
+_ACKNOWLEDGED_RETENTION_NS: Final = HOUR  # For this long, an acknowledged execution can't start again.
+_OUTPUT_EVENT_INTERVAL_SECONDS: Final = 0.25
 
 
-class Executions:
-    """All unacknowledged executions, and the memory of acknowledged ones."""
+class Executions(Listener):
+    """Holds the unacknowledged executions, and remembers acknowledged executions so that none starts twice."""
 
     def __init__(
         self,
@@ -60,32 +62,29 @@ class Executions:
         emit: Callable[[Started | Grown | Ended], None],
         environment: Mapping[str, str],
     ) -> None:
-        """Take over the executions of earlier runners. `emit` receives all events. The jobs' processes inherit
-        `environment`.
-
-        Raises: OSError.
-        """
+        """Take over the executions of dead runners. `emit` receives the events for the agent. The jobs' processes
+        inherit `environment`. Raises OSError."""
         self._spool = spool
         self._emit = emit
         self._loop = asyncio.get_running_loop()
         self._journal = takeover.journal
-        self._records: list[Record] = []
+        self._pending_records: list[Record] = []
         """Records that are not in the journal yet."""
-        self._memory = Memory(_REMEMBERED)
+        self._acknowledged = Memory(_ACKNOWLEDGED_RETENTION_NS)
         self._executions: dict[str, LocalExecution] = {}
-        self._elsewhere: dict[str, Key] = {}
-        """The executions that earlier runners had when this one started, and may still have."""
-        self._grown: set[LocalExecution] = set()
-        self._boot = boot_id()
+        self._in_earlier_runners: dict[str, Key] = {}
+        """The executions that earlier, still living runners had when this runner started."""
+        self._with_new_output: set[LocalExecution] = set()
+        self._boot_id = boot_id()
         self._directories = Directories(spool.path.parent)
-        death = recorded_cause(spool.path, delete=True)
-        self._supervisor = Supervisor(self, environment, spool.id, self._directories, death)
+        death_cause = recorded_cause(spool.path, delete=True)
+        self._supervisor = Supervisor(self, environment, spool.id, self._directories, death_cause)
         self._queue = StartQueue(self._start, self._supervisor.reap, self._supervisor.attend)
         self._http = HttpClient()
         for records in takeover.earlier.values():
-            theirs = unacknowledged(records, self._memory)
-            self._elsewhere |= {name: execution.accepted.key for name, execution in theirs.items()}
-        self._recover(takeover.records, death)
+            remaining = unacknowledged(records, self._acknowledged)
+            self._in_earlier_runners |= {name: execution.accepted.key for name, execution in remaining.items()}
+        self._recover(takeover.records, death_cause)
 
     @property
     def idle(self) -> bool:
@@ -112,42 +111,43 @@ class Executions:
                 text = mask.text(text) or text  # a mask that doesn't know its secrets leaves nothing
         return text
 
-    async def start(self, orders: Sequence[Order]) -> list[tuple[Key, str]]:
-        """Accept orders durably, and start them soon after. Returns the rejected ones, with the reason.
+    async def start(self, dispatches: Sequence[Order]) -> list[tuple[Key, str]]:
+        """Write the dispatches to the disk, and queue their executions. Return the rejected keys, with the reasons.
 
-        A leader whose store has gone back to older data may order an execution that has ended. It gets the result
-        again, or as much as is left of it."""
+        A leader whose store was reset to older data may dispatch an execution that has already ended. The result is
+        then sent again, or only the final state if the result has been deleted."""
         rejected: list[tuple[Key, str]] = []
-        fresh: dict[str, LocalExecution] = {}
-        for order in orders:
-            name = spool_name(order.key)
-            if name in self._executions or name in fresh:
-                rejected.append((order.key, KNOWN))
+        accepted: dict[str, LocalExecution] = {}
+        for dispatch in dispatches:
+            name = spool_name(dispatch.key)
+            if name in self._executions or name in accepted:
+                rejected.append((dispatch.key, KNOWN))
                 if name in self._executions and (ended := self._executions[name].ended) is not None:
                     self._emit(ended)
-            elif name in self._elsewhere:
-                rejected.append((order.key, "an earlier runner has started it already"))
-            elif (state := self._memory.state(name)) is not None:
-                rejected.append((order.key, KNOWN))
-                self._emit(Ended(order.key, state, None, time.time_ns(), error=RECALLED))
+            elif name in self._in_earlier_runners:
+                rejected.append((dispatch.key, "an earlier runner has started it already"))
+            elif (state := self._acknowledged.state(name)) is not None:
+                rejected.append((dispatch.key, KNOWN))
+                self._emit(Ended(dispatch.key, state, None, time.time_ns(), error=RECALLED))
             else:
-                fresh[name] = self._accept(name, order)
-        room = ROOM_FOR_END * (len(self._executions) + len(fresh))
+                accepted[name] = self._accept(name, dispatch)
+        # Reserving journal space now guarantees that every result can be recorded, even if the disk fills up.
+        room = ROOM_FOR_END * (len(self._executions) + len(accepted))
         try:
-            self._journal.append([execution.accepted for execution in fresh.values()], room=room)
-            self._executions |= fresh  # a second order for the same execution is rejected from here on
+            self._journal.append([execution.accepted for execution in accepted.values()], room=room)
+            self._executions |= accepted  # before the await, so that a concurrent duplicate is rejected
             await self._journal.durable()
         except OSError as error:
-            log.error("rejected %d orders: %s", len(fresh), error)
-            for name in fresh:
+            log.error("rejected %d orders: %s", len(accepted), error)
+            for name in accepted:
                 self._executions.pop(name, None)
             reason = f"the spool {self._spool.path} {UNWRITABLE}: {error.strerror or error}"
-            return rejected + [(execution.key, reason) for execution in fresh.values()]
-        self._queue.add(fresh.values())
+            return rejected + [(execution.key, reason) for execution in accepted.values()]
+        self._queue.add(accepted.values())
         return rejected
 
     def kill(self, key: Key, *, force: bool = False) -> bool:
-        """End an execution, with `force` without its grace. Returns whether it was running or about to start."""
+        """Stop an execution, and return whether it was running or about to start. `force` skips the grace period."""
         self._supervisor.attend()  # it may have ended by itself
         execution = self._executions.get(spool_name(key))
         if execution is None or execution.finished is not None:
@@ -165,32 +165,32 @@ class Executions:
     def ack(self, keys: Sequence[Key]) -> None:
         """Delete the output and results of these executions if they have ended. They stay known, so they can't start
         again."""
-        self._supervisor.attend()  # a new journal has only what is known of the others
+        self._supervisor.attend()  # or the compaction below would lose exits that are not handled yet
         done = [
             execution
             for execution in map(self._executions.get, map(spool_name, keys))
             if execution is not None and execution.finished is not None
         ]
         now = time.time_ns()
-        self._memory.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
+        self._acknowledged.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
         self._record(Acked(now, [execution.id for execution in done]))
         self.save()
         for execution in done:
             del self._executions[execution.id]
             execution.output.remove()
         if self._journal.bulky:
-            self._journal.compact(self._summary(), ROOM_FOR_END * len(self._executions))
+            self._journal.compact(self._snapshot_records(), ROOM_FOR_END * len(self._executions))
 
     def save(self) -> None:
-        """Write all records to the journal before they take effect. It has reserved room for them, so this fails only
-        with the disk itself. Then the next runner doesn't learn of them."""
-        if not self._records:
+        """Write the pending records to the journal. Their space is reserved, so this only fails if the disk is broken.
+        The failure is logged, and the next runner won't know of these records."""
+        if not self._pending_records:
             return
         try:
-            self._journal.append(self._records)
+            self._journal.append(self._pending_records)
         except OSError as error:
-            log.error("can't write %d records to the journal: %s", len(self._records), error)
-        self._records.clear()
+            log.error("can't write %d records to the journal: %s", len(self._pending_records), error)
+        self._pending_records.clear()
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
@@ -217,9 +217,9 @@ class Executions:
         self.save()
 
     def output_grown(self, execution: LocalExecution) -> None:
-        if not self._grown:
-            self._loop.call_later(_GROWN_EVERY, self._report_growth)
-        self._grown.add(execution)
+        if not self._with_new_output:
+            self._loop.call_later(_OUTPUT_EVENT_INTERVAL_SECONDS, self._report_new_output)
+        self._with_new_output.add(execution)
 
     def exited(self, execution: LocalExecution, exited: Exited) -> None:
         self._record(exited)
@@ -232,19 +232,19 @@ class Executions:
         error: str = "",
         *,
         quiet: bool = False,
-        said: str = "",
+        connect_error: str = "",
         unable: bool = False,
     ) -> None:
-        """Report the result. `error` is also appended to the output. With `quiet`, only if there is no other output.
-        `said` names the cause more exactly than `error`. With `unable`, a fault of this node has kept it from
-        starting."""
+        """Record and report an execution's result. `error` is also appended to the output; with `quiet`, only if the
+        output is empty. `connect_error` says why an HTTP request got no connection. `node_fault` means that a problem
+        of this node, such as a full disk, prevented the start."""
         output = execution.output
         if error and not (quiet and output.size):
             output.note(error)
         output.close()
-        self._grown.discard(execution)
+        self._with_new_output.discard(execution)
         inline = len(output.head) == output.size
-        data, problem = self._leave_directory(execution) if execution.accepted.directory else ("", "")
+        data, problem = self._close_directory(execution) if execution.accepted.directory else ("", "")
         if output.mask is not None:
             data, problem = output.mask.json(data), output.mask.text(problem)
         execution.ended = Ended(
@@ -260,80 +260,88 @@ class Executions:
             tail=output.head,
             data=data,
             usage=execution.usage,
-            cause=_cause(execution, said or error) if said or state is State.FAILED else "",
+            cause=_find_common_cause(execution, connect_error or error)
+            if connect_error or state is State.FAILED
+            else "",
             marks=output.marks(),
             unable=unable,
         )
-        kept = data if output.mask is not None else ""
-        execution.finished = Finished(execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=kept))
+        # The next runner can read return data from its file again, but couldn't mask the secrets in it.
+        journaled_data = data if output.mask is not None else ""
+        execution.finished = Finished(
+            execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=journaled_data)
+        )
         self._record(execution.finished)
         self._emit(execution.ended)
 
-    def _leave_directory(self, execution: LocalExecution) -> tuple[str, str]:
+    def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
-        returned = read_return_data(self._directories.of_execution(execution.key))
+        data_and_problem = read_return_data(self._directories.of_execution(execution.key))
         if self._directories.leave(execution.key):
             job = execution.key[0]
-            keys = [*self._elsewhere.values(), *(other.key for other in self._executions.values())]
-            needed = {self._directories.of_execution(key).name for key in keys if key[0] == job}
-            self._loop.run_in_executor(None, self._directories.prune, job, needed)
-        return returned
+            keys = [*self._in_earlier_runners.values(), *(other.key for other in self._executions.values())]
+            in_use = {self._directories.of_execution(key).name for key in keys if key[0] == job}
+            self._loop.run_in_executor(None, self._directories.prune, job, in_use)
+        return data_and_problem
 
-    def _accept(self, name: str, order: Order) -> LocalExecution:
-        locked, hosted = b"", False
+    def _accept(self, name: str, dispatch: Order) -> LocalExecution:
+        """Parse a dispatch into an execution. An invalid configuration is kept, and fails the execution at its
+        start."""
+        encrypted_secrets, hosted = b"", False
         try:
-            order, config = with_secrets(order, parse(order.executor, order.config))
+            dispatch, config = with_secrets(dispatch, parse(dispatch.executor, dispatch.config))
             if isinstance(config, HostedConfig):
-                hosted, (order, config) = True, as_command(order, config)
+                hosted, (dispatch, config) = True, as_command(dispatch, config)
         except ConfigError as error:
             config = error
-        except Exception as error:  # otherwise the leader would send this order to one runner after another
-            log.exception("can't read an order", extra={"job": order.job})
-            reason = describe_exception(error, Mask(order.secrets.values()).text)
+        except Exception as error:  # otherwise the leader would send this dispatch to one runner after another
+            log.exception("can't read an order", extra={"job": dispatch.job})
+            reason = describe_exception(error, Mask(dispatch.secrets.values()).text)
             config = ConfigError([("executor_config", f"can't be read: {reason}")])
-        secrets = (*order.secrets.values(),)
-        shell = isinstance(config, ShellConfig)
-        if secrets and shell:
-            locked, key = lock(secrets)
-            order = msgspec.structs.replace(order, overrides={**order.overrides, KEY: key})
+        secrets = (*dispatch.secrets.values(),)
+        is_shell = isinstance(config, ShellConfig)
+        if secrets and is_shell:
+            encrypted_secrets, key = lock(secrets)
+            dispatch = msgspec.structs.replace(dispatch, overrides={**dispatch.overrides, KEY: key})
             secrets += (key,)
         accepted = Accepted(
             id=name,
-            key=order.key,
+            key=dispatch.key,
             at=time.time_ns(),
-            process=shell,
-            timeout=config.timeout if shell else 0,
-            grace=config.grace if shell else 0,
-            memory=config.memory if shell else 0,
-            directory=shell and config.run_dir,
-            ends_with_agent=shell and config.kill_on_shutdown,
-            output_file=shell and config.output_file,
-            secrets=locked,
+            process=is_shell,
+            timeout=config.timeout if is_shell else 0,
+            grace=config.grace if is_shell else 0,
+            memory=config.memory if is_shell else 0,
+            directory=is_shell and config.run_dir,
+            ends_with_agent=is_shell and config.kill_on_shutdown,
+            output_file=is_shell and config.output_file,
+            secrets=encrypted_secrets,
             hosted=hosted,
         )
-        execution = LocalExecution(accepted, self._spool.output(name, processed=order.processed))
+        execution = LocalExecution(accepted, self._spool.output(name, processed=dispatch.processed))
         if secrets:
             execution.output.mask = Mask(secrets)
-        execution.unstarted = (order, config)
+        execution.unstarted = (dispatch, config)
         return execution
 
     def _start(self, execution: LocalExecution) -> None:
         unstarted, execution.unstarted = execution.unstarted, None
         if unstarted is None or execution.finished is not None:
             return  # killed before it started
-        order, config = unstarted
+        dispatch, config = unstarted
         if isinstance(config, ConfigError):
             self.finished(execution, State.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
-            self._request(execution, config)
+            self._start_http_request(execution, config)
         elif needs_login(config) and execution.login is None:
             execution.unstarted = unstarted
-            self._log_in(execution, config)
+            self._look_up_user(execution, config)
         else:
-            self._supervisor.start(execution, config, order)
+            self._supervisor.start(execution, config, dispatch)
 
-    def _log_in(self, execution: LocalExecution, config: ShellConfig) -> None:
-        """Look up the user while others start, and then queue the execution again."""
+    def _look_up_user(self, execution: LocalExecution, config: ShellConfig) -> None:
+        """Look up the job's user in the background, so that other jobs can start, and then queue the execution
+        again."""
 
         def done(task: asyncio.Task[Login]) -> None:
             if not task.cancelled():  # `close` cancels it
@@ -343,7 +351,7 @@ class Executions:
         execution.login = self._loop.create_task(log_in(config))
         execution.login.add_done_callback(done)
 
-    def _request(self, execution: LocalExecution, config: HttpConfig) -> None:
+    def _start_http_request(self, execution: LocalExecution, config: HttpConfig) -> None:
         def write(data: bytes) -> None:
             execution.output.append(data)
             self.output_grown(execution)
@@ -357,65 +365,67 @@ class Executions:
                     log.error("the http executor failed", exc_info=failure, extra={"job": execution.key[0]})
                     self.finished(execution, State.FAILED, error=f"the http executor failed: {failure!r}")
                 else:
-                    state, error, note, unreached = task.result()
+                    state, error, note, connect_error = task.result()
                     if (mask := execution.output.mask) is not None:  # a server may have sent the request back
                         error, note = mask.text(error), mask.text(note)
                     if note:
                         execution.output.note(note)
-                    self.finished(execution, state, error=error, quiet=True, said=unreached)
+                    self.finished(execution, state, error=error, quiet=True, connect_error=connect_error)
 
         self.started(execution, Spawned(execution.id, time.time_ns()))
         execution.task = self._loop.create_task(self._http.run(config, write))
         execution.task.add_done_callback(done)
 
-    def _report_growth(self) -> None:
-        grown, self._grown = self._grown, set()
+    def _report_new_output(self) -> None:
+        grown, self._with_new_output = self._with_new_output, set()
         for execution in grown:
             self._emit(Grown(execution.key, execution.output.size))
 
     def _record(self, record: Record) -> None:
-        """Append a record to the journal, together with others of this turn of the event loop."""
-        if not self._records:
+        """Queue a record for the journal. All records of one iteration of the event loop are written together."""
+        if not self._pending_records:
             self._loop.call_soon(self.save)
-        self._records.append(record)
+        self._pending_records.append(record)
 
-    def _summary(self) -> Iterator[Record]:
-        yield Opened(self._boot, time.time_ns())
-        yield from self._memory.records()
+    def _snapshot_records(self) -> Iterator[Record]:
+        """Yield the records that a compacted journal must hold."""
+        yield Opened(self._boot_id, time.time_ns())
+        yield from self._acknowledged.records()
         for execution in self._executions.values():
             yield from execution.records()
 
-    def _recover(self, records: Iterable[Record], death: str) -> None:
-        left = unacknowledged(records, self._memory)
-        self._record(Opened(self._boot, time.time_ns()))
+    def _recover(self, records: Iterable[Record], death_cause: str) -> None:
+        """Restore the executions in the journals of dead runners, and adopt the processes that still run."""
+        pending = unacknowledged(records, self._acknowledged)
+        self._record(Opened(self._boot_id, time.time_ns()))
         # Delete output that was acknowledged but not yet deleted when the runner crashed.
-        for name in set(self._spool.outputs()) - left.keys() - self._elsewhere.keys():
+        for name in set(self._spool.outputs()) - pending.keys() - self._in_earlier_runners.keys():
             self._spool.resume(name).remove()
         self._executions = {
-            name: LocalExecution.resume(replayed, self._spool.resume(name)) for name, replayed in left.items()
+            name: LocalExecution.resume(replayed, self._spool.resume(name)) for name, replayed in pending.items()
         }
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:
                 execution.output.copy_to(self._directories.of_execution(execution.key))
             if execution.finished is not None:
                 ended = execution.finished.ended
-                whole = len(execution.output.head) == ended.size <= INLINE
-                execution.ended = msgspec.structs.replace(ended, tail=execution.output.head) if whole else ended
+                inline = len(execution.output.head) == ended.size <= INLINE
+                execution.ended = msgspec.structs.replace(ended, tail=execution.output.head) if inline else ended
                 if execution.accepted.directory and not execution.accepted.secrets:
                     data, _ = read_return_data(self._directories.of_execution(execution.key))
                     execution.ended = msgspec.structs.replace(execution.ended, data=data)
                 execution.output.close()
             elif execution.accepted.process:
-                self._supervisor.adopt(execution, same_boot=left[execution.id].boot == self._boot)
+                self._supervisor.adopt(execution, same_boot=pending[execution.id].boot == self._boot_id)
             else:
-                self.finished(execution, State.LOST, error=f"{runner_died(death)} during the request")
+                self.finished(execution, State.LOST, error=f"{runner_died(death_cause)} during the request")
         self._supervisor.attend()
         self.save()
 
 
-def _cause(execution: LocalExecution, error: str) -> str:
-    """Return what a failure may share with others. With an `error`, such as a signal or the status of a response, the
-    output doesn't say why it ended."""
+def _find_common_cause(execution: LocalExecution, error: str) -> str:
+    """Return a cause of the failure that other jobs may share, such as an unreachable host, or "". It is taken from
+    `error` if there is one, and otherwise from the end of the output. A cause that contains a secret is dropped."""
     output = execution.output
     text = note_line(error) if error else output.end
     cause = common_cause(text, execution.key[3], remote=execution.accepted.hosted)

@@ -1,4 +1,4 @@
-"""The `http` executor: sends a request and checks the response."""
+"""Runs jobs of the `http` executor inside the runner's process: sends the request and checks the response."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ from dkronpy.util.tls.outgoing import TlsFiles, client_context, https_context
 
 log = logging.getLogger(__name__)
 
-_SEARCHED: Final = 4 << 20  # bytes of the body that `expectBody` is matched against
-_LONGEST_URL: Final = 120  # characters
-_MATCH_TIMEOUT: Final = 0.5  # seconds
-_FILES: Final = Threads("the files for TLS", 100)
+_MAX_SEARCHED_BYTES: Final = 4 << 20  # The job's option `expectBody` only sees this much of the body.
+_MAX_URL_CHARS: Final = 120
+_MATCH_TIMEOUT_SECONDS: Final = 0.5
+_TLS_FILE_THREADS: Final = Threads("the files for TLS", 100)
 
 
 class Outcome(NamedTuple):
@@ -44,7 +44,7 @@ class Outcome(NamedTuple):
     error: str = ""
     note: str = ""
     unreached: str = ""
-    """Why there was no connection, in the words of `unconnected`; empty if there was one."""
+    """Why no connection could be made (see `describe_connect_error`), or "" if one was made."""
 
 
 class HttpClient:
@@ -54,27 +54,24 @@ class HttpClient:
         self._session: aiohttp.ClientSession | None = None
 
     async def run(self, config: HttpConfig, write: Callable[[bytes], None]) -> Outcome:
-        """Send the request, and pass the body of the response to `write`.
-
-        `expectBody` is matched against the first 4 MiB of the body.
-        """
-        progress, limit = Progress(), asyncio.timeout(config.timeout / 1e9 or None)
-        waiting: list[str] = []
-        # This is called before the limit has its effect, which closes the connection.
-        look = asyncio.get_running_loop().call_at(limit.when() or math.inf, lambda: waiting.extend(progress.waiting()))
+        """Send the request, and pass the body of the response to `write`."""
+        progress, timeout = Progress(), asyncio.timeout(config.timeout / 1e9 or None)
+        stall: list[str] = []
+        # The timeout closes the connection. This timer fires just before that, and records how far the request got.
+        timer = asyncio.get_running_loop().call_at(timeout.when() or math.inf, lambda: stall.extend(progress.waiting()))
         try:
-            async with limit:
+            async with timeout:
                 status, body = await self._exchange(config, progress, write)
         except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
-            if limit.expired():
-                phase, unreached = waiting
+            if timeout.expired():
+                phase, connect_error = stall
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
-                return Outcome(State.TIMED_OUT, text, text, unreached)
-            text = f"{config.method} {_shown(config.written_url or config.url)}: {progress.failure(error)}"
+                return Outcome(State.TIMED_OUT, text, text, connect_error)
+            text = f"{config.method} {_shorten_url(config.written_url or config.url)}: {progress.failure(error)}"
             return Outcome(State.FAILED, text, text, unconnected(error))
         finally:
-            look.cancel()
-        problem = _problem(config, progress.or_proxy("the server"), status, body)
+            timer.cancel()
+        problem = _check_response(config, progress.or_proxy("the server"), status, body)
         return Outcome(State.FAILED if problem else State.SUCCESS, problem)
 
     async def _exchange(
@@ -82,22 +79,22 @@ class HttpClient:
     ) -> tuple[int, bytearray]:
         """Return the status, and as much of the body as `expectBody` needs."""
         body = bytearray()
-        async with self._open().request(
+        async with self._get_session().request(
             config.method,
             as_written(config.url),
-            headers=_headers(config),
+            headers=_build_headers(config),
             data=config.body.encode() or None,
-            ssl=await _tls(config),
+            ssl=await _get_tls_context(config),
             middlewares=(escaping, progress.follow) if config.direct else (escaping, by_proxy, progress.follow),
             trace_request_ctx={"progress": progress},
         ) as response:
             if config.debug:
                 url = config.written_url or config.url
                 log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
-            with _ending_with_connection(response):
+            with _fail_on_invalid_chunk(response):
                 async for chunk in response.content.iter_any():
                     write(chunk)
-                    if config.pattern is not None and len(body) < _SEARCHED:
+                    if config.pattern is not None and len(body) < _MAX_SEARCHED_BYTES:
                         body += chunk
         return response.status, body
 
@@ -105,10 +102,10 @@ class HttpClient:
         if self._session is not None:
             await self._session.close()
 
-    def _open(self) -> aiohttp.ClientSession:
+    def _get_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             trace = aiohttp.TraceConfig()
-            trace.on_request_headers_sent.append(_note_sent)
+            trace.on_request_headers_sent.append(_on_headers_sent)
             self._session = aiohttp.ClientSession(
                 connector=aiohttp.TCPConnector(limit=0, socket_factory=noted_socket),
                 cookie_jar=aiohttp.DummyCookieJar(),
@@ -121,33 +118,35 @@ class HttpClient:
         return self._session
 
 
-async def _note_sent(_session: aiohttp.ClientSession, context: SimpleNamespace, _headers: object) -> None:
+async def _on_headers_sent(_session: aiohttp.ClientSession, context: SimpleNamespace, _headers: object) -> None:
     context.trace_request_ctx["progress"].sent = True
 
 
 @contextmanager
-def _ending_with_connection(response: aiohttp.ClientResponse) -> Generator[None]:
-    """After an invalid chunk, aiohttp closes the connection, but would let the body's reader wait for ever."""
+def _fail_on_invalid_chunk(response: aiohttp.ClientResponse) -> Generator[None]:
+    """Fail the reader of the body when aiohttp closes the connection after an invalid chunk. Otherwise it hangs."""
     protocol = response.connection and response.connection.protocol
     if protocol is None or (closed := protocol.closed) is None:
         yield
         return
 
-    def pass_on(_: object) -> None:
+    def fail_reader(_: object) -> None:
         if isinstance(error := protocol.exception(), HttpProcessingError) and not response.content.is_eof():
             response.content.set_exception(error)
 
-    closed.remove_done_callback(asyncio.Future.exception)  # once for a connection, which may serve many requests
-    closed.add_done_callback(asyncio.Future.exception)  # or asyncio logs it
-    closed.add_done_callback(pass_on)
+    # Retrieving the exception keeps asyncio from logging it. A pooled connection needs that callback only once.
+    closed.remove_done_callback(asyncio.Future.exception)
+    closed.add_done_callback(asyncio.Future.exception)
+    closed.add_done_callback(fail_reader)
     try:
         yield
     finally:
-        closed.remove_done_callback(pass_on)
+        closed.remove_done_callback(fail_reader)
 
 
-def _headers(config: HttpConfig) -> tuple[tuple[str, str], ...]:
-    """Return the job's headers. If they give no type to a JSON object or list, add it: many servers insist on that."""
+def _build_headers(config: HttpConfig) -> tuple[tuple[str, str], ...]:
+    """Return the job's headers. Add a missing Content-Type if the body is a JSON object or list: many servers need
+    it."""
     if any(name.lower() == "content-type" for name, _ in config.headers):
         return config.headers
     try:
@@ -157,63 +156,62 @@ def _headers(config: HttpConfig) -> tuple[tuple[str, str], ...]:
     return (*config.headers, ("Content-Type", "application/json"))
 
 
-def _shown(url: str) -> str:
+def _shorten_url(url: str) -> str:
     """Return the URL without its login, and short enough to leave room for the reason in an error."""
     shown = re.sub(r"//[^/?#]*@", "//", url, count=1)
-    return shown if len(shown) <= _LONGEST_URL else f"{shown[:_LONGEST_URL]}…"
+    return shown if len(shown) <= _MAX_URL_CHARS else f"{shown[:_MAX_URL_CHARS]}…"
 
 
-def _problem(config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
+def _check_response(config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
     """Explain why the response isn't the expected one. Returns an empty string if it is."""
     if not (status in config.codes if config.codes else 200 <= status <= 299):
-        wanted = ", ".join(map(str, config.codes)) or "2xx"
-        return f"{sender} answered {status}, expected {wanted}"
+        expected = ", ".join(map(str, config.codes)) or "2xx"
+        return f"{sender} answered {status}, expected {expected}"
     if config.pattern is not None:
-        matches = _search(config.pattern, body.decode(errors="replace"))
+        matches = _search_with_timeout(config.pattern, body.decode(errors="replace"))
         if matches is None:
-            return f"expectBody took longer than {_MATCH_TIMEOUT} s to match: use a simpler pattern"
+            return f"expectBody took longer than {_MATCH_TIMEOUT_SECONDS} s to match: use a simpler pattern"
         if not matches:
             return f"the body does not match {config.pattern.pattern!r}"
     return ""
 
 
-def _search(pattern: Pattern, text: str) -> bool | None:
+def _search_with_timeout(pattern: Pattern, text: str) -> bool | None:
     """Search for the pattern. Returns None after a timeout: some patterns never finish, and block the event loop."""
 
     def give_up(_signum: int, _frame: FrameType | None) -> None:
         raise TimeoutError
 
-    before = signal.signal(signal.SIGALRM, give_up)  # `re` checks for signals while it searches
+    previous_handler = signal.signal(signal.SIGALRM, give_up)  # `re` checks for signals while it searches
     try:
-        signal.setitimer(signal.ITIMER_REAL, _MATCH_TIMEOUT)
+        signal.setitimer(signal.ITIMER_REAL, _MATCH_TIMEOUT_SECONDS)
         matches = pattern.search(text) is not None
         signal.setitimer(signal.ITIMER_REAL, 0)
         return matches
     except TimeoutError:
         return None
     finally:
-        signal.signal(signal.SIGALRM, before)
+        signal.signal(signal.SIGALRM, previous_handler)
 
 
-async def _tls(config: HttpConfig) -> ssl.SSLContext:
-    """Return how to verify the server's certificate and which client certificate to use.
-
-    Raises UnusableFile.
-    """
+async def _get_tls_context(config: HttpConfig) -> ssl.SSLContext:
+    """Return the TLS context with the job's authorities and client certificate. Raises if a file is unusable."""
     paths = (config.certificate, config.key, config.authorities)
     if config.verify and not (any(paths) or config.authorities_pem):
         return https_context()
-    return await _FILES.ask(_current_tls_context, config.verify, config.authorities_pem, paths)
+    # The files may be on a network drive that hangs, so they are read in a thread.
+    return await _TLS_FILE_THREADS.ask(_current_tls_context, config.verify, config.authorities_pem, paths)
 
 
 def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) -> ssl.SSLContext:
-    changed = tuple(version_of(path) if path else None for path in paths)
-    return _tls_context(verify, pem, *paths, changed)
+    # The versions are part of the cache key, so that a renewed certificate is loaded.
+    versions = tuple(version_of(path) if path else None for path in paths)
+    return _cached_tls_context(verify, pem, *paths, versions)
 
 
 @lru_cache(maxsize=64)
-def _tls_context(
-    verify: bool, pem: str, certificate: str, key: str, authorities: str, _changed: tuple[Version, ...]
+def _cached_tls_context(
+    verify: bool, pem: str, certificate: str, key: str, authorities: str, _versions: tuple[Version, ...]
 ) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
     context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None), pem)

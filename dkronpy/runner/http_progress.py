@@ -1,4 +1,4 @@
-"""Follows the request of an `http` job, to say what happened if it fails."""
+"""Tracks how far the request of an `http` job has got, so that a failure or a timeout can be explained exactly."""
 
 from __future__ import annotations
 
@@ -22,53 +22,54 @@ if TYPE_CHECKING:
 
     from yarl import URL
 
-_CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_CONTROL_CHARACTER_PATTERN: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _sockets: Final = ContextVar[list[socket.socket]]("sockets")
-"""Those that the current task's request has opened."""
+"""The sockets that the current task's request has opened."""
 
 
 def noted_socket(address: aiohttp.AddrInfoType) -> socket.socket:
-    """Make a socket for aiohttp, which doesn't tell how far a connection has come."""
-    made = socket.socket(*address[:3])
-    _sockets.get().append(made)
-    return made
+    """Create a socket for aiohttp and remember it, because aiohttp doesn't report whether it has connected."""
+    sock = socket.socket(*address[:3])
+    _sockets.get().append(sock)
+    return sock
 
 
-class _Dropped(aiohttp.ClientError):
-    """A new connection has ended without an answer. aiohttp would send the request again, and so run the job twice."""
+class _ConnectionDroppedError(aiohttp.ClientError):
+    """A new connection closed without a response. This error replaces aiohttp's own, on which aiohttp would send the
+    request again, and so run the job twice."""
 
 
 class Progress:
-    """How far a request has come. After a redirect, it is about the new one."""
+    """The progress of a job's HTTP request. After a redirect, it describes the latest request."""
 
     def __init__(self) -> None:
         self._request: aiohttp.ClientRequest | None = None
         self._response: aiohttp.ClientResponse | None = None
-        self._opened: list[socket.socket] = []
+        self._new_sockets: list[socket.socket] = []
         self.sent = False
-        """Whether the headers are on their way."""
+        """Whether the request's headers have been sent."""
 
     async def follow(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
-        """The last middleware of the request."""
+        """Send a request, and record its progress. This must be the last aiohttp middleware."""
         self._request, self._response, self.sent = request, None, False
-        self._opened = list[socket.socket]()
-        _sockets.set(self._opened)
+        self._new_sockets = list[socket.socket]()
+        _sockets.set(self._new_sockets)
         for name, value in request.headers.items():
-            if _CONTROL.search(value):
+            if _CONTROL_CHARACTER_PATTERN.search(value):
                 raise ValueError(f"the header {name} has a control character, such as a line break: remove it")
         try:
             self._response = await send(request)
         except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
-            if self._opened and self.sent:  # a connection from the pool may have been closed before the request
-                raise _Dropped from error
+            if self._new_sockets and self.sent:  # a connection from the pool may have been closed before the request
+                raise _ConnectionDroppedError from error
             raise
         return self._response
 
-    # ---- who takes part
+    # ---- Names of the server and the proxy, for messages.
 
     @property
     def _server(self) -> str:
-        return _place(self._request.url) if self._request else "the server"
+        return _format_endpoint(self._request.url) if self._request else "the server"
 
     @property
     def _proxy(self) -> URL | None:
@@ -79,72 +80,74 @@ class Progress:
         return self.or_proxy(self._server)
 
     def or_proxy(self, server: str) -> str:
-        """Name who has answered. Without TLS, nobody can tell a proxy's own answer from the server's."""
+        """Name the sender of the response. Without TLS, a proxy's own response looks like one from `server`."""
         if self._proxy is None or (self.sent and self._request is not None and self._request.is_ssl()):
             return server
-        return f"{server} or the proxy {_place(self._proxy)}"
+        return f"{server} or the proxy {_format_endpoint(self._proxy)}"
 
     # ---- a request that takes too long
 
     def waiting(self) -> tuple[str, str]:
-        """Return what the request is waiting for, and without a connection the words of `unconnected` for that."""
+        """Return (what the request is waiting for, the connect error). The connect error is worded as by
+        `describe_connect_error`, and is empty if a connection was made."""
         if self._response is not None:
-            return f"{self._peer} answered {self._response.status}, and sent {self._received()} of the body", ""
+            return f"{self._peer} answered {self._response.status}, and sent {self._format_received()} of the body", ""
         if self._request is None:
             return "the drive with the files for TLS did not answer", ""
         if self.sent:
             return f"{self._peer} took the request, but did not answer", ""
-        if any(map(_is_connected, self._opened)):
+        if any(map(_is_connected, self._new_sockets)):
             if self._proxy is not None:
-                return f"no TLS with {self._server} came about through the proxy {_place(self._proxy)}", ""
+                return f"no TLS with {self._server} came about through the proxy {_format_endpoint(self._proxy)}", ""
             return f"{self._server} took the connection, but did not complete the TLS handshake", ""
-        first = self._proxy or self._request.url
-        unreached = f"no connection to {_place(first)}: Connection timed out"
-        if not self._opened:
-            return f"the name server did not answer for {first.host}", unreached
-        return f"{'the proxy ' if self._proxy else ''}{_place(first)} did not take the connection", unreached
+        first_hop = self._proxy or self._request.url
+        connect_error = f"no connection to {_format_endpoint(first_hop)}: Connection timed out"
+        if not self._new_sockets:
+            return f"the name server did not answer for {first_hop.host}", connect_error
+        return (
+            f"{'the proxy ' if self._proxy else ''}{_format_endpoint(first_hop)} did not take the connection",
+            connect_error,
+        )
 
-    def _received(self) -> str:
+    def _format_received(self) -> str:
         assert self._response is not None
-        size, whole = self._response.content.total_bytes, self._response.content_length
-        known = whole is not None and "Content-Encoding" not in self._response.headers
-        return f"{size} of {whole} bytes" if known else f"{size} bytes"
+        size, expected = self._response.content.total_bytes, self._response.content_length
+        is_comparable = expected is not None and "Content-Encoding" not in self._response.headers
+        return f"{size} of {expected} bytes" if is_comparable else f"{size} bytes"
 
     # ---- a request that fails
 
     def failure(self, error: BaseException) -> str:
-        """Say what happened."""
-        if isinstance(error, _Dropped):
+        """Explain a failed request with the most specific description that fits the error."""
+        if isinstance(error, _ConnectionDroppedError):
             error = error.__cause__ or error
         return (
             proxy_problem(error)
             or unconnected(error)
-            or self._of_redirect(error)
-            or self._of_answer(error)
-            or self._of_connection(error)
-            or _of_request(error)
+            or self._describe_redirect_error(error)
+            or self._describe_parse_error(error)
+            or self._describe_broken_connection(error)
+            or _describe_invalid_request(error)
         )
 
-    def _of_redirect(self, error: BaseException) -> str:
+    def _describe_redirect_error(self, error: BaseException) -> str:
         if isinstance(error, aiohttp.TooManyRedirects):
             return f"gave up after {len(error.history)} redirects, the last one by {self._peer}: they may form a loop"
         if isinstance(error, aiohttp.RedirectClientError):
             return f"{self._peer} redirects to {str(error.args[0])!r}, which is not a URL of HTTP"
         return ""
 
-    def _of_answer(self, error: BaseException) -> str:
-        """The parser's error is the first of a chain."""
-        peer, parsing = (
-            self._peer,
-            [each for each in _chain(error) if isinstance(each, aiohttp.http.HttpProcessingError)],
-        )
-        match parsing[-1] if parsing else None:
+    def _describe_parse_error(self, error: BaseException) -> str:
+        peer = self._peer
+        # aiohttp wraps the parser's error, so the innermost cause is the most exact one.
+        errors = [cause for cause in _iter_causes(error) if isinstance(cause, aiohttp.http.HttpProcessingError)]
+        match errors[-1] if errors else None:
             case None:
                 return ""
             case http_exceptions.ContentEncodingError():
                 return f"the body from {peer} can't be decompressed as its Content-Encoding says"
             case http_exceptions.ContentLengthError() | http_exceptions.TransferEncodingError() if self._response:
-                return f"the body from {peer} breaks off after {self._received()}"
+                return f"the body from {peer} breaks off after {self._format_received()}"
             case http_exceptions.LineTooLong():
                 return f"the answer of {peer} has a header of more than {LONGEST_HEADER} bytes"
             case http_exceptions.BadStatusLine():
@@ -152,15 +155,15 @@ class Progress:
             case other:
                 return f"the answer of {peer} is not valid HTTP: {other.message.partition(':')[0].strip()[:80]}"
 
-    def _of_connection(self, error: BaseException) -> str:
+    def _describe_broken_connection(self, error: BaseException) -> str:
         peer = self._peer
         if isinstance(error, aiohttp.ClientConnectorCertificateError):
             error = error.certificate_error
         elif isinstance(error, aiohttp.ClientConnectorError):
             error = error.os_error
-        tls = next((each for each in _chain(error) if isinstance(each, ssl.SSLError)), None)
+        tls = next((each for each in _iter_causes(error) if isinstance(each, ssl.SSLError)), None)
         if tls is not None and self._request is not None:
-            return f"no TLS with {self._server}: {_tls_reason(tls)}"
+            return f"no TLS with {self._server}: {_describe_tls_error(tls)}"
         if isinstance(error, aiohttp.ServerDisconnectedError):
             when = "without an answer" if isinstance(error.message, str) else "in the middle of the headers"
             return f"{peer} closed the connection {when}{self._certificate_hint()}"
@@ -170,7 +173,7 @@ class Progress:
         if not self.sent and self._request.is_ssl():
             return f"no TLS with {peer}: {why}"
         if self._response is not None:
-            return f"the body from {peer} breaks off after {self._received()}: {why}"
+            return f"the body from {peer} breaks off after {self._format_received()}: {why}"
         return f"the connection to {peer} broke before an answer: {why}{self._certificate_hint()}"
 
     def _certificate_hint(self) -> str:
@@ -179,7 +182,7 @@ class Progress:
 
 
 def unconnected(error: BaseException) -> str:
-    """Describe a failure to connect in the usual words. Returns an empty string for other errors."""
+    """Describe a failure to connect as "no connection to HOST:PORT: REASON". Return "" for other errors."""
     if not isinstance(error, aiohttp.ClientConnectorError) or isinstance(error, aiohttp.ClientSSLError):
         return ""
     if isinstance(error.os_error, ConnectionResetError | ConnectionAbortedError):  # during the TLS handshake
@@ -187,8 +190,9 @@ def unconnected(error: BaseException) -> str:
     return f"no connection to {join_host_port(error.host, error.port)}: {reason(error.os_error)}"
 
 
-def _of_request(error: BaseException) -> str:
-    """Say why the request can't be sent. aiohttp has no types of its own for most of that."""
+def _describe_invalid_request(error: BaseException) -> str:
+    """Explain why the request can't be sent. aiohttp has no exception types for most cases, so its texts are
+    matched."""
     if isinstance(error, UnicodeError | aiohttp.InvalidURL):
         return "the host is not a valid name or address: correct the URL"
     if "Cannot combine AUTHORIZATION" in str(error):
@@ -198,28 +202,28 @@ def _of_request(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
-def _tls_reason(error: ssl.SSLError) -> str:
+def _describe_tls_error(error: ssl.SSLError) -> str:
     code = getattr(error, "reason", None)
     if isinstance(error, ssl.SSLCertVerificationError) or code in (None, "WRONG_VERSION_NUMBER"):
         return reason(error)
     words = code.rpartition("ALERT_")[2].replace("_", " ").lower()
     if "ALERT_" not in code:
         return words
-    about_us = "CERTIFICATE" in code or "UNKNOWN_CA" in code
-    return f"it {'wants a client certificate that it trusts' if about_us else 'refuses the handshake'} ({words})"
+    is_certificate = "CERTIFICATE" in code or "UNKNOWN_CA" in code
+    return f"it {'wants a client certificate that it trusts' if is_certificate else 'refuses the handshake'} ({words})"
 
 
-def _chain(error: BaseException | None) -> Iterator[BaseException]:
+def _iter_causes(error: BaseException | None) -> Iterator[BaseException]:
     while error is not None:
         yield error
         error = error.__cause__
 
 
-def _place(url: URL) -> str:
+def _format_endpoint(url: URL) -> str:
     return join_host_port(url.raw_host or "", url.port)
 
 
-def _is_connected(opened: socket.socket) -> bool:
+def _is_connected(sock: socket.socket) -> bool:
     with suppress(OSError):
-        return bool(opened.getpeername())
+        return bool(sock.getpeername())
     return False

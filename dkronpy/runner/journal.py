@@ -1,20 +1,19 @@
-"""The runner's journal. It records what the runner has accepted and done, so that the next runner can take over.
+"""The journal is the write-ahead log of a runner, the process that runs a node's jobs. It records what the runner has
+accepted and done, so that the next runner can take over after a crash.
 
 The file is a header, then records, then zeros. A record is its length and its CRC-32 (big-endian u32 each), followed by
-a msgpack array.
+a msgpack array. Space is allocated in advance: an execution is only accepted if there is also room for the records of
+its end, so these can be written even if the disk fills up.
 
-Space is allocated in advance: an order is only accepted if there is also room for the records of the execution's end.
-So a disk that fills up later can't prevent that.
-
-A record that was cut short by a crash ends the journal. It never belongs to an execution that had already started,
-because the order is durable before the start.
-"""
+A record that a crash cut short ends the journal. No started execution is forgotten that way, because its `Accepted`
+record is on the disk before it starts."""
 
 from __future__ import annotations
 
 import asyncio
 import errno
 import logging
+import math
 import os
 import zlib
 from array import array
@@ -28,42 +27,45 @@ import msgspec
 
 from dkronpy.core.model.nodes.order import Ended, Key
 from dkronpy.core.model.runs.execution import State, Usage
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.system.process import MainProcess
 
 log = logging.getLogger(__name__)
 
-_HEADER: Final = b"dkron-runner 1\n\0"
-_STEP: Final = 1 << 20  # bytes that are allocated at a time
-_COMPACT: Final = 4 << 20  # bytes; smaller journals aren't worth compacting
-_FRAME: Final = 8
-_STATE_BITS: Final = {State.SUCCESS: 1, State.FAILED: 2, State.TIMED_OUT: 3, State.KILLED: 4}
-"""The bits in which the fingerprint of an execution's state differs from that of its id. Journals contain them."""
+_FILE_HEADER: Final = b"dkron-runner 1\n\0"
+_ALLOCATION_STEP_BYTES: Final = 1 << 20
+_MIN_COMPACTION_BYTES: Final = 4 << 20  # smaller journals aren't worth compacting
+_FRAME_HEADER_BYTES: Final = 8
+_STATE_MASKS: Final = {State.SUCCESS: 1, State.FAILED: 2, State.TIMED_OUT: 3, State.KILLED: 4}
+"""The XOR masks with which `AcknowledgedExecutions` encodes a final state. Journals contain the results."""
 
 ROOM_FOR_END: Final = 4096
-"""Bytes reserved for the records that follow an `Accepted`: enough for a key and two errors of `LONGEST_ERROR`."""
+"""The space for the records that follow an `Accepted`: enough for a key and two errors of `MAX_ERROR_CHARS`."""
 
 LONGEST_ERROR: Final = 300
-"""The most characters in an error."""
 
 
 class Opened(msgspec.Struct, frozen=True, tag="opened", array_like=True):
-    """A runner took over. Pids in later records belong to this boot of the machine."""
+    """A runner opened the journal. Pids in later records are only valid while the kernel has the boot id `boot`."""
 
     boot: str
-    at: int
+    at: TimeNs
 
 
 class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
-    """The execution `id` will be started, once. Durations are in ns, and a `timeout` of 0 means none."""
+    """The runner will start the execution `id`, once. A `timeout` of 0 means none."""
 
     id: str
     key: Key
-    at: int
+    at: TimeNs
     process: bool
-    timeout: int
-    grace: int
+    """Whether the execution is a process, and not an HTTP request."""
+    timeout: DurationNs
+    grace: DurationNs
+    """The time between SIGTERM and SIGKILL."""
     memory: int
+    """The memory limit in bytes, or 0."""
     directory: bool = False
     """Whether the execution has its own directory."""
     ends_with_agent: bool = False
@@ -72,59 +74,61 @@ class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
     secrets: bytes = b""
     """The execution's secrets, encrypted with a key that only its processes have."""
     hosted: bool = False
-    """Whether its process is an executor, which has to end what it has started elsewhere."""
+    """Whether the process is an executor, such as `docker`, which needs time to stop the remote work that it
+    started."""
 
 
 class Spawned(msgspec.Struct, frozen=True, tag="spawned", array_like=True):
     """The execution started. `main` is its process, if it has one, and `pipe` the inode of its output. It times out at
-    `deadline` on the machine's monotonic clock (ns); 0 means never."""
+    `deadline` on the machine's monotonic clock; 0 means never."""
 
     id: str
-    at: int
+    at: TimeNs
     main: MainProcess | None = None
     pipe: int = 0
-    deadline: int = 0
+    deadline: TimeNs = 0
 
 
 class Stopping(msgspec.Struct, frozen=True, tag="stopping", array_like=True):
-    """The execution is being stopped. It is killed at `kill_at` on the machine's monotonic clock (ns)."""
+    """The execution is being stopped. It is killed at `kill_at` on the machine's monotonic clock."""
 
     id: str
     state: State
     error: str
-    kill_at: int
+    kill_at: TimeNs
 
 
 class Exited(msgspec.Struct, frozen=True, tag="exited", array_like=True):
-    """The main process ended at `at` (ns), and the spool has what it wrote. Others may still have its output open.
-    `code` is as in `process.reap`, or None if unknown."""
+    """The main process ended, and its output is saved. Other processes may still have the output pipe open. `code` is
+    the exit code, a negative signal number, or None if unknown."""
 
     id: str
-    at: int
+    at: TimeNs
     code: int | None
     usage: Usage | None = None
 
 
 class Finished(msgspec.Struct, frozen=True, tag="finished", array_like=True):
-    """The execution ended. `ended` lacks the output and the return data, which are in the spool and in the execution's
-    directory. But if the execution had secrets, it has the return data, in which they are masked."""
+    """The execution ended. `ended` lacks the output and the data that the job returned, which have files of their own.
+    If the execution had secrets, `ended` does hold the returned data, masked, because the file isn't masked."""
 
     id: str
     ended: Ended
 
 
 class Acked(msgspec.Struct, frozen=True, tag="acked", array_like=True):
-    """The agent has acknowledged these executions."""
+    """The agent has acknowledged these executions: the leader has stored their results."""
 
-    at: int
+    at: TimeNs
     ids: list[str]
 
 
 class Remembered(msgspec.Struct, frozen=True, tag="remembered", array_like=True):
-    """Sorted fingerprints of acknowledged executions and their states, 8 bytes each in the machine's byte order. The
-    newest was acknowledged at `newest` (ns)."""
+    """Replaces `Acked` records in a compacted journal. `prints` holds sorted fingerprints (see
+    `AcknowledgedExecutions`), 8 bytes each in the machine's byte order. `newest` is the time of the last
+    acknowledgement."""
 
-    newest: int
+    newest: TimeNs
     prints: bytes
 
 
@@ -135,28 +139,29 @@ _decoder: Final = msgspec.msgpack.Decoder(Record)
 
 
 class Journal:
-    """An appended record is visible to the next runner at once, and survives a power failure once `durable` returns."""
+    """The journal file. A record survives a crash once it is appended, and a power failure after
+    `wait_until_durable`."""
 
     def __init__(self, path: Path) -> None:
-        """Raises: OSError; ValueError if the file isn't a journal."""
+        """Open or create the journal. Raises OSError, or ValueError if the file isn't a journal."""
         self._path = path
         self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._syncing: asyncio.Future[None] | None = None
-        self._syncer = ThreadPoolExecutor(1, "journal")
-        """Every start waits for this thread, so it does nothing else."""
-        self._failed = ""
-        header = os.pread(self._fd, len(_HEADER), 0)
+        self._sync_thread = ThreadPoolExecutor(1, "journal")
+        """The thread for fdatasync. Every start of a job waits for it, so it does no other work."""
+        self._sync_error = ""
+        header = os.pread(self._fd, len(_FILE_HEADER), 0)
         if not header.strip(b"\0"):
-            _allocate(self._fd, 0, _STEP)
-            os.pwrite(self._fd, _HEADER, 0)
+            _allocate(self._fd, 0, _ALLOCATION_STEP_BYTES)
+            os.pwrite(self._fd, _FILE_HEADER, 0)
             os.fsync(self._fd)
             sync_directory(path.parent)
-        elif header != _HEADER:
+        elif header != _FILE_HEADER:
             raise ValueError(f"{path} is not a journal that this release can read")
-        self._end = len(_HEADER)
-        self._appended = self._synced = 0
+        self._end = len(_FILE_HEADER)
+        self._append_count = self._synced_count = 0
         self._allocated = os.fstat(self._fd).st_size
-        self._compact_at = _COMPACT
+        self._compact_at = _MIN_COMPACTION_BYTES
 
     def replay(self) -> Iterator[Record]:
         """Yield every record, oldest first. Afterwards the journal ends after the last complete one."""
@@ -168,34 +173,34 @@ class Journal:
         rest = os.pread(self._fd, self._allocated - self._end, self._end)
         if rest.strip(b"\0"):  # clear it, or it could be read as records after a later append
             log.warning("the journal was cut short at byte %d of %d", self._end, self._allocated)
-            _write(self._fd, bytes(len(rest)), self._end)
+            _write_all(self._fd, bytes(len(rest)), self._end)
 
     def append(self, records: Iterable[Record], *, room: int = 0) -> None:
         """Append `records` and reserve `room` bytes for later ones. Raises: OSError, and then appends nothing."""
-        if self._failed:
-            raise OSError(self._failed)
-        data = b"".join(map(_frame, records))
-        wanted = self._end + len(data) + room
-        if wanted > self._allocated:
-            allocated = -(-wanted // _STEP) * _STEP
+        if self._sync_error:
+            raise OSError(self._sync_error)
+        data = b"".join(map(_encode_frame, records))
+        required = self._end + len(data) + room
+        if required > self._allocated:
+            allocated = math.ceil(required / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
             _allocate(self._fd, self._allocated, allocated - self._allocated)
             self._allocated = allocated
-        _write(self._fd, data, self._end)
+        _write_all(self._fd, data, self._end)
         self._end += len(data)
-        self._appended += 1
+        self._append_count += 1
 
     def sync(self) -> None:
         """Make all appended records durable, and block until then. Raises: OSError."""
         os.fdatasync(self._fd)
-        self._synced = self._appended
+        self._synced_count = self._append_count
 
     async def durable(self) -> None:
         """Wait until all records appended so far are on the disk. Concurrent callers share one fdatasync.
 
         Raises: OSError. After that the content of the disk is unknown, so the journal accepts no more records.
         """
-        wanted = self._appended
-        while self._synced < wanted:
+        target = self._append_count
+        while self._synced_count < target:
             if self._syncing is None:
                 self._syncing = asyncio.ensure_future(self._sync())
                 # If no caller waits any more, the next `append` raises the error.
@@ -203,30 +208,30 @@ class Journal:
             await asyncio.shield(self._syncing)
 
     async def _sync(self) -> None:
-        appended = self._appended
+        appended = self._append_count
         try:
-            await asyncio.get_running_loop().run_in_executor(self._syncer, os.fdatasync, self._fd)
+            await asyncio.get_running_loop().run_in_executor(self._sync_thread, os.fdatasync, self._fd)
         except OSError as error:
-            self._failed = f"can't write the journal to the disk: {error}"
+            self._sync_error = f"can't write the journal to the disk: {error}"
             raise
         finally:
             self._syncing = None
-        self._synced = appended
+        self._synced_count = appended
 
     @property
     def bulky(self) -> bool:
-        """Whether the journal should be compacted."""
+        """Whether the journal has grown enough to be compacted. A running sync still needs the old file."""
         return self._end > self._compact_at and self._syncing is None
 
     def compact(self, records: Iterable[Record], room: int) -> None:
         """Replace the journal with `records`. If that fails, keep it, and try again at twice the size."""
-        data = _HEADER + b"".join(map(_frame, records))
+        data = _FILE_HEADER + b"".join(map(_encode_frame, records))
         path = self._path.with_suffix(".new")
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            allocated = -(-(len(data) + room) // _STEP) * _STEP
+            allocated = math.ceil((len(data) + room) / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
             _allocate(fd, 0, allocated)
-            _write(fd, data, 0)
+            _write_all(fd, data, 0)
             os.fsync(fd)
             path.rename(self._path)
         except OSError as error:
@@ -238,72 +243,73 @@ class Journal:
         os.close(self._fd)
         self._fd = fd
         self._end = len(data)
-        self._synced = self._appended
+        self._synced_count = self._append_count
         self._allocated = allocated
-        self._compact_at = max(_COMPACT, 2 * len(data))
+        self._compact_at = max(_MIN_COMPACTION_BYTES, 2 * len(data))
         sync_directory(self._path.parent)
 
     def close(self) -> None:
-        self._syncer.shutdown()
+        self._sync_thread.shutdown()
         os.close(self._fd)
 
 
 def read(path: Path) -> Iterator[Record]:
     """Yield every record of a journal that another runner may be writing to. Raises: OSError, ValueError."""
     with open(path, "rb") as file:
-        file.seek(len(_HEADER))
+        file.seek(len(_FILE_HEADER))
         for record, _ in _scan(file, path):
             yield record
 
 
 class Memory:
-    """Remembers the executions that were acknowledged in the last `keep` ns or longer, in 16 bytes each.
+    """Remembers acknowledged executions and their final states for at least `keep`, in 16 bytes each.
 
-    It keeps the first 64 bits of their ids, which are hashes. With a million remembered, one in 10^13 new executions is
-    mistaken for a known one. The state is kept as a second fingerprint, so that older releases still find the first.
-    """
+    An execution's fingerprint is the first 64 bits of its id, which is a hash. With a million remembered, one in 10^13
+    new executions is mistaken for a known one. The state is a second entry, the fingerprint XOR a mask for that state,
+    so that older releases still find the plain fingerprint."""
 
-    def __init__(self, keep: int) -> None:
-        self._keep = keep
+    def __init__(self, keep: DurationNs) -> None:
+        self._retention = keep
         self._recent: set[int] = set()
         self._newest = 0
-        self._old: list[tuple[int, array[int]]] = []
+        self._batches: list[tuple[int, array[int]]] = []
 
-    def add(self, states: Mapping[str, State], at: int) -> None:
-        """Remember how the executions with these ids have ended, acknowledged at `at` (ns), and forget old ones."""
+    def add(self, states: Mapping[str, State], at: TimeNs) -> None:
+        """Remember the final states of the executions with these ids, and forget expired executions."""
         for name, state in states.items():
             fingerprint = _fingerprint(name)
-            self._recent.update((fingerprint, fingerprint ^ _STATE_BITS.get(state, 0)))
+            self._recent.update((fingerprint, fingerprint ^ _STATE_MASKS.get(state, 0)))
         self._newest = max(self._newest, at)
+        # A sorted array needs far less memory than a set, and expires as a whole.
         if len(self._recent) >= 1 << 16:
-            self._old.append((self._newest, array("Q", sorted(self._recent))))
+            self._batches.append((self._newest, array("Q", sorted(self._recent))))
             self._recent = set()
-        self._old = [(newest, prints) for newest, prints in self._old if newest > at - self._keep]
+        self._batches = [(newest, batch) for newest, batch in self._batches if newest > at - self._retention]
 
     def restore(self, record: Remembered) -> None:
         """Load what `records` returned."""
-        self._old.append((record.newest, array("Q", record.prints)))
+        self._batches.append((record.newest, array("Q", record.prints)))
 
     def records(self) -> Iterator[Remembered]:
         """Yield everything in memory, for `Journal.compact`."""
-        for newest, prints in self._old:
-            yield Remembered(newest, prints.tobytes())
+        for newest, batch in self._batches:
+            yield Remembered(newest, batch.tobytes())
         if self._recent:
             yield Remembered(self._newest, array("Q", sorted(self._recent)).tobytes())
 
     def state(self, name: str) -> State | None:
-        """Return how an execution has ended: `lost` if only its id is known, and None if not even that."""
+        """Return an execution's final state: `lost` if only its id is remembered, and None if it is unknown."""
         fingerprint = _fingerprint(name)
         if not self._has(fingerprint):
             return None
-        return next((state for state, bits in _STATE_BITS.items() if self._has(fingerprint ^ bits)), State.LOST)
+        return next((state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits)), State.LOST)
 
-    def _has(self, wanted: int) -> bool:
-        if wanted in self._recent:
+    def _has(self, fingerprint: int) -> bool:
+        if fingerprint in self._recent:
             return True
-        for _, prints in self._old:
-            position = bisect_left(prints, wanted)
-            if position < len(prints) and prints[position] == wanted:
+        for _, batch in self._batches:
+            position = bisect_left(batch, fingerprint)
+            if position < len(batch) and batch[position] == fingerprint:
                 return True
         return False
 
@@ -313,10 +319,10 @@ def _fingerprint(name: str) -> int:
 
 
 def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[Record, int]]:
-    """Yield the records from here on with their lengths, up to the first incomplete one."""
+    """Yield the records from the file's position on, with their lengths, up to the first incomplete record."""
     size = os.fstat(file.fileno()).st_size
     while True:
-        frame = file.read(_FRAME)
+        frame = file.read(_FRAME_HEADER_BYTES)
         length = int.from_bytes(frame[:4], "big")
         payload = file.read(length) if length <= size else b""
         if not length or len(payload) < length or zlib.crc32(payload) != int.from_bytes(frame[4:], "big"):
@@ -325,26 +331,26 @@ def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[Record, int]]:
             record = _decoder.decode(payload)
         except msgspec.DecodeError as error:
             raise ValueError(f"{path} was written by a newer release: {error}") from error
-        yield record, _FRAME + length
+        yield record, _FRAME_HEADER_BYTES + length
 
 
-def _frame(record: Record) -> bytes:
+def _encode_frame(record: Record) -> bytes:
     payload = _encoder.encode(record)
     return len(payload).to_bytes(4, "big") + zlib.crc32(payload).to_bytes(4, "big") + payload
 
 
 def _allocate(fd: int, position: int, length: int) -> None:
-    """Reserve space for bytes that hold no records."""
+    """Reserve a range of the file. The range must hold no records, because the fallback overwrites it."""
     try:
         os.posix_fallocate(fd, position, length)
     except OSError as error:
         if error.errno not in {errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM}:
             raise
         # The file system can't do it. glibc then writes the blocks by itself, but musl doesn't.
-        _write(fd, bytes(length), position)
+        _write_all(fd, bytes(length), position)
 
 
-def _write(fd: int, data: bytes, position: int) -> None:
+def _write_all(fd: int, data: bytes, position: int) -> None:
     view = memoryview(data)
     while view:
         written = os.pwrite(fd, view, position)

@@ -1,4 +1,4 @@
-"""The executions that a runner holds, and their queue."""
+"""Defines the runner's in-memory state of one execution, and the queue in which executions wait for their start."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import signal
 from collections import deque
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from types import FrameType
 from typing import TYPE_CHECKING, Final
 
@@ -27,41 +28,38 @@ if TYPE_CHECKING:
     from dkronpy.runner.system.users import Login
     from dkronpy.runner.takeover import ReplayedExecution
 
-# ---- An execution that the runner holds, from its order until it is acknowledged.
 
-
+@dataclass(eq=False, repr=False)  # asyncio logs the arguments of a failed callback, and a dispatch holds secrets.
 class LocalExecution:
-    """An execution on this node: its records in the journal, and what it uses while it runs."""
+    """An execution on this node, from its dispatch by the leader until the leader has stored its result. `accepted`,
+    `spawned`, `stopping`, `exited` and `finished` are its records in the runner's journal."""
 
-    def __init__(self, accepted: Accepted, output: SpoolOutput) -> None:
-        self.accepted = accepted
-        self.output = output
-        self.spawned: Spawned | None = None
-        self.stopping: Stopping | None = None
-        self.exited: Exited | None = None
-        """How the main process ended."""
-        self.usage: Usage | None = None
-        """What its processes have used that have ended so far; None if unknown."""
-        self.finished: Finished | None = None
-        self.ended: Ended | None = None
-        """The result: `finished.ended` with the tail of the output."""
-        self.unstarted: tuple[Order, ShellConfig | HttpConfig | ConfigError] | None = None
-        """The order and its parsed configuration, until the execution starts."""
-        self.login: asyncio.Task[Login] | None = None
-        """The look-up of its user, which comes before the start."""
-        self.task: asyncio.Task[Outcome] | None = None
-        """The request of an `http` execution."""
-        self.pipe = -1
-        self.timer: asyncio.TimerHandle | None = None
-        self.trailing = False
-        """Whether the execution has ended, but processes that it left behind still have its output open."""
+    accepted: Accepted
+    output: SpoolOutput
+    spawned: Spawned | None = None
+    stopping: Stopping | None = None
+    exited: Exited | None = None
+    finished: Finished | None = None
+    usage: Usage | None = None
+    """The processor time and memory used by the processes that have ended so far, if known."""
+    ended: Ended | None = None
+    """The result: `finished.ended` with the tail of the output."""
+    unstarted: tuple[Order, ShellConfig | HttpConfig | ConfigError] | None = None
+    """The dispatch and its parsed configuration, until the execution starts."""
+    login: asyncio.Task[Login] | None = None
+    task: asyncio.Task[Outcome] | None = None
+    pipe: int = -1
+    """The descriptor from which the output is read, or -1."""
+    timer: asyncio.TimerHandle | None = None
+    trailing: bool = False
+    """Whether the main process has ended, but processes that it left behind still have the output open."""
 
     @classmethod
     def resume(cls, replayed: ReplayedExecution, output: SpoolOutput) -> LocalExecution:
         """Restore an execution of an earlier runner from its journal."""
         execution = cls(replayed.accepted, output)
         if execution.accepted.secrets:
-            output.mask = Silence()  # until the supervisor finds the key
+            output.mask = Silence()  # until the supervisor has decrypted the secrets
         for record in replayed.later:
             match record:
                 case Spawned():
@@ -96,51 +94,51 @@ class LocalExecution:
                 yield record
 
 
-# ---- The executions that wait for their start. Starting them comes first, so that a job that is due at the same second
-# as many others is hardly later than them.
-
-_TURN: Final = 0.005  # seconds of starting before the event loop may handle messages and output
-_ONLY_START: Final = 0.1  # seconds for which what has started may wait
+_START_BATCH_SECONDS: Final = 0.005  # After starting jobs for this long, the event loop may handle messages.
+_MAX_POLL_DELAY_SECONDS: Final = 0.1
 
 
 class StartQueue:
-    """Calls `start` for each execution, in order. After each turn of starting it calls `reap`, which notes how
-    processes have ended. `attend`, which does that too and looks after what has started, is called once no execution
-    waits, every 0.1 s while many wait, and whenever a process ends later."""
+    """Calls `start` for each queued execution, in order. Starting has priority over other work, so that many jobs that
+    are due in the same second all start on time.
+
+    Between batches of starts, the queue only calls `reap`, which collects exit codes. The slower `poll` also handles
+    output and results. It is called when the queue is empty, every 0.1 s until then, and whenever a process ends
+    later."""
 
     def __init__(
-        self, start: Callable[[LocalExecution], None], reap: Callable[[], None], attend: Callable[[], None]
+        self, start: Callable[[LocalExecution], None], reap: Callable[[], None], poll: Callable[[], None]
     ) -> None:
         self._start = start
         self._reap = reap
-        self._attend = attend
+        self._poll = poll
         self._loop = asyncio.get_running_loop()
         self._waiting: deque[LocalExecution] = deque()
-        self._attend_at = 0.0
-        # Each process that ends wakes the event loop in any case. A handler of the loop would also be scheduled, even
-        # while executions wait for their start, and delay the last of 200 by about a tenth.
-        signal.signal(signal.SIGCHLD, self._process_ended)
+        self._next_poll_at = 0.0
+        # A handler from `loop.add_signal_handler` would be scheduled for every process that ends, even while executions
+        # are queued. That delays the last of 200 starts by about a tenth. A plain handler can return at once.
+        signal.signal(signal.SIGCHLD, self._on_child_exit)
         signal.siginterrupt(signal.SIGCHLD, False)
 
     def add(self, executions: Collection[LocalExecution]) -> None:
         """Start these executions soon."""
         if executions and not self._waiting:
-            self._attend_at = self._loop.time() + _ONLY_START
-            self._loop.call_soon(self._start_some)
+            self._next_poll_at = self._loop.time() + _MAX_POLL_DELAY_SECONDS
+            self._loop.call_soon(self._start_batch)
         self._waiting.extend(executions)
 
-    def _start_some(self) -> None:
-        until = self._loop.time() + _TURN
+    def _start_batch(self) -> None:
+        until = self._loop.time() + _START_BATCH_SECONDS
         while self._waiting and self._loop.time() < until:
             self._start(self._waiting.popleft())
-        if not self._waiting or self._loop.time() > self._attend_at:
-            self._attend()
-            self._attend_at = self._loop.time() + _ONLY_START
+        if not self._waiting or self._loop.time() > self._next_poll_at:
+            self._poll()
+            self._next_poll_at = self._loop.time() + _MAX_POLL_DELAY_SECONDS
         else:
             self._reap()
         if self._waiting:
-            self._loop.call_soon(self._start_some)
+            self._loop.call_soon(self._start_batch)
 
-    def _process_ended(self, _signal: int, _frame: FrameType | None) -> None:
+    def _on_child_exit(self, _signal: int, _frame: FrameType | None) -> None:
         if not self._waiting and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._attend)
+            self._loop.call_soon_threadsafe(self._poll)

@@ -1,4 +1,5 @@
-"""The protocol between an agent and a runner, and its client."""
+"""Defines the messages between a node's agent and its runner (the process that runs the jobs), and the client side of
+their connection. A *dispatch* is the leader's instruction to start one execution."""
 
 from __future__ import annotations
 
@@ -17,34 +18,32 @@ from dkronpy.runner.slots import Slot
 
 log = logging.getLogger(__name__)
 
-# ---- The protocol between an agent and a runner, over the Unix socket in the runner's slot.
+# ---- The protocol. It uses a Unix socket in the runner's directory, its *slot*.
 #
-# A message is its length as a big-endian u32, followed by a msgpack array. The agent starts with `Hello`, which lists
-# the protocol versions it supports. The runner answers `Welcome` with the highest version that both support, or
-# `Incompatible`. These three messages never change their shape.
+# A message is its length as a big-endian u32, followed by a msgpack array. The agent starts with `RunnerHello`, which
+# lists its protocol versions. The runner answers `RunnerWelcome` with the highest version that both support,
+# or `Incompatible`. These three messages never change their format.
 #
 # After an upgrade an agent meets the older runner, which lives until its executions have ended. So an agent supports
 # every version since 1, and tells runners to end in the way the first release did (see `dkronpy.runner.takeover`).
 
 VERSIONS: Final = (1,)
-"""The protocol versions that this release supports."""
 
 LONGEST: Final = 256 << 20
-"""The most bytes in a message."""
 
 KNOWN: Final = "known already: it was started, and nothing starts twice"
-"""The reason for rejecting an order for an execution that has started before. Its events report the result. Agents
-compare this text, so it can't change."""
+"""The reason for rejecting a dispatch whose execution has started before. Agents compare this text, so it can't
+change."""
 
 TOLD_TO_END: Final = "the runner was told to end: send it to its successor"
-"""The reason for rejecting an order if the runner only finishes the executions it has. Agents and later runners compare
-this text, so it can't change."""
+"""The reason for rejecting a dispatch while the runner only finishes the executions that it has. Agents and later
+runners compare this text, so it can't change."""
 
 UNWRITABLE: Final = "can't be written"
-"""Part of the reason for rejecting an order that the journal could not take. Only that reason shows that the execution
-has never started."""
+"""Part of the reason for rejecting a dispatch that couldn't be written to the journal. Only this reason proves that the
+execution has never started."""
 
-_LENGTH: Final = 4
+_LENGTH_PREFIX_BYTES: Final = 4
 
 
 class Hello(msgspec.Struct, frozen=True, tag="hello", array_like=True):
@@ -54,8 +53,8 @@ class Hello(msgspec.Struct, frozen=True, tag="hello", array_like=True):
 
 
 class Welcome(msgspec.Struct, frozen=True, tag="welcome", array_like=True):
-    """Accept a `Hello`: the protocol version to use, the spool's id, the runner's process, and its unacknowledged
-    executions."""
+    """Accepts a `RunnerHello`. `spool` is the id of the runner's data directory, and `executions` lists the executions
+    that the agent has not acknowledged."""
 
     version: int
     spool: str
@@ -64,21 +63,22 @@ class Welcome(msgspec.Struct, frozen=True, tag="welcome", array_like=True):
 
 
 class Incompatible(msgspec.Struct, frozen=True, tag="refused", array_like=True):
-    """Reject a `Hello`. The runner then disconnects."""
+    """Rejects a `RunnerHello`. The runner then disconnects."""
 
     reason: str
 
 
 class Start(msgspec.Struct, frozen=True, tag="start", array_like=True):
-    """Start these executions. The `Reply` comes once that is durable, and lists the rejected orders with the reason."""
+    """Starts executions. The reply comes once the dispatches (`orders`) are on the disk, and lists the rejected
+    ones."""
 
     call: int
     orders: list[Order]
 
 
 class Kill(msgspec.Struct, frozen=True, tag="kill", array_like=True):
-    """End an execution, with `force` without its grace. Older runners ignore `force`. `done` in the `Reply` says
-    whether it was running."""
+    """Stops an execution. `force` skips the grace period, but older runners ignore it. The reply's `done` says whether
+    the execution was running."""
 
     call: int
     key: Key
@@ -93,7 +93,7 @@ class Ack(msgspec.Struct, frozen=True, tag="ack", array_like=True):
 
 
 class Reply(msgspec.Struct, frozen=True, tag="reply", array_like=True):
-    """The answer to the message with the same `call`."""
+    """The response to the request with the same number in `call`."""
 
     call: int
     rejected: list[tuple[Key, str]] = []
@@ -112,16 +112,14 @@ FromRunner: TypeAlias = Welcome | Incompatible | Reply | Events
 _encoder: Final = msgspec.msgpack.Encoder()
 
 
-def agree(theirs: tuple[int, ...]) -> int | None:
+def agree(peer_versions: tuple[int, ...]) -> int | None:
     """Return the highest protocol version that both sides support, or None."""
-    return max(set(VERSIONS) & set(theirs), default=None)
+    return max(set(VERSIONS) & set(peer_versions), default=None)
 
 
 class MessageSocket(asyncio.Protocol):
-    """One end of a connection. `incoming` is the union of the messages it accepts.
-
-    Any other message, or one longer than `LONGEST`, ends the connection.
-    """
+    """One end of a connection. `incoming` is the union of the message types that it accepts. Any other message, or one
+    longer than `MAX_MESSAGE_BYTES`, ends the connection."""
 
     def __init__(
         self,
@@ -142,16 +140,16 @@ class MessageSocket(asyncio.Protocol):
         buffer = self._buffer
         buffer += data
         position = 0
-        while len(buffer) >= position + _LENGTH and self.open:
-            length = int.from_bytes(buffer[position : position + _LENGTH], "big")
+        while len(buffer) >= position + _LENGTH_PREFIX_BYTES and self.open:
+            length = int.from_bytes(buffer[position : position + _LENGTH_PREFIX_BYTES], "big")
             if length > LONGEST:
                 self._fail(f"announced a message of {length} bytes")
                 return
-            end = position + _LENGTH + length
+            end = position + _LENGTH_PREFIX_BYTES + length
             if len(buffer) < end:
                 break
             try:
-                message = self._decoder.decode(memoryview(buffer)[position + _LENGTH : end])
+                message = self._decoder.decode(memoryview(buffer)[position + _LENGTH_PREFIX_BYTES : end])
             except msgspec.DecodeError as error:
                 self._fail(f"sent an invalid message: {error}")
                 return
@@ -175,13 +173,13 @@ class MessageSocket(asyncio.Protocol):
         return 0 if self._transport is None else self._transport.get_write_buffer_size()
 
     def send(self, message: FromAgent | FromRunner) -> None:
-        """Send a message if the connection is still open. Raises: ValueError if it is longer than `LONGEST`."""
+        """Send a message if the connection is still open. Raises ValueError if the message is too long."""
         if self._transport is None or self._transport.is_closing():
             return
         data = _encoder.encode(message)
         if len(data) > LONGEST:
             raise ValueError(f"the message has {len(data)} bytes, and at most {LONGEST} are allowed")
-        self._transport.write(len(data).to_bytes(_LENGTH, "big") + data)
+        self._transport.write(len(data).to_bytes(_LENGTH_PREFIX_BYTES, "big") + data)
 
     def close(self) -> None:
         """Disconnect once everything is sent."""
@@ -201,7 +199,7 @@ class MessageSocket(asyncio.Protocol):
 
 # ---- The client side of the runner socket: a connection to one runner.
 
-_GREETING_TIMEOUT: Final = 30.0  # seconds
+_HANDSHAKE_TIMEOUT_SECONDS: Final = 30.0
 
 
 class RunnerError(RuntimeError):
@@ -209,66 +207,66 @@ class RunnerError(RuntimeError):
 
 
 class Connection:
-    """A connection, made by `open`. Calls raise ConnectionError once the runner is gone."""
+    """A connection to a runner, made by `open`. Calls raise ConnectionError once the runner is gone."""
 
     def __init__(self, slot: Slot) -> None:
         self.slot = slot
         self.spool = ""
-        """The spool's id."""
         self.pid = 0
-        """The runner's process. 0 if it runs in another container and can't be reached."""
+        """The runner's pid, or 0 if the runner is in another container, where signals can't reach it."""
         self.known: tuple[ExecutionStatus, ...] = ()
         """The runner's unacknowledged executions when the connection was made."""
         self._loop = asyncio.get_running_loop()
         self._channel = MessageSocket(FromRunner, self._on_message, self._on_closed)
         self._greeting: asyncio.Future[Welcome | Incompatible] = self._loop.create_future()
-        self._early: list[Started | Grown | Ended] = []
-        self._on_event: Callable[[Started | Grown | Ended], None] = self._early.append
-        self._on_lost: Callable[[], None] = _ignore
+        # Events can arrive before `listen` is called, so they are buffered.
+        self._early_events: list[Started | Grown | Ended] = []
+        self._on_event: Callable[[Started | Grown | Ended], None] = self._early_events.append
+        self._on_lost: Callable[[], None] = lambda: None
         self._calls: dict[int, asyncio.Future[Reply]] = {}
-        self._numbers = itertools.count(1)
+        self._call_ids = itertools.count(1)
 
     @classmethod
     async def open(cls, slot: Slot) -> Connection:
         """Connect to the runner that holds this slot. Raises: OSError if it doesn't answer; RunnerError if it rejects
         the connection."""
-        made = cls(slot)
+        connection = cls(slot)
         with slot.socket_address() as address:
-            transport, _ = await made._loop.create_unix_connection(lambda: made._channel, address)
-        made.pid = _process_behind(transport)
-        await made._greet()
-        return made
+            transport, _ = await connection._loop.create_unix_connection(lambda: connection._channel, address)
+        connection.pid = _get_peer_pid(transport)
+        await connection._handshake()
+        return connection
 
     def listen(self, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]) -> None:
-        """Call `on_event` for every event since `known`, in order. Call `on_lost` once if the connection ends without
-        `close`."""
+        """Call `on_event` for every event since the handshake, in order. Call `on_lost` once if the connection ends
+        without `close`."""
         self._on_event, self._on_lost = on_event, on_lost
-        for event in self._early:
+        for event in self._early_events:
             on_event(event)
         if not self._channel.open:
             on_lost()
 
-    async def start(self, orders: Sequence[Order]) -> dict[Key, str]:
-        """Start these executions. Returns once the orders are durable, with the rejected ones and the reason."""
-        return dict((await self._call(Start(next(self._numbers), list(orders)))).rejected)
+    async def start(self, dispatches: Sequence[Order]) -> dict[Key, str]:
+        """Start executions. Wait until the dispatches are on the disk, and return the reasons for the rejected keys."""
+        return dict((await self._call(Start(next(self._call_ids), list(dispatches)))).rejected)
 
     async def kill(self, key: Key, *, force: bool) -> bool:
         """End an execution. Returns whether it was running."""
-        return (await self._call(Kill(next(self._numbers), key, force))).done
+        return (await self._call(Kill(next(self._call_ids), key, force))).done
 
     async def ack(self, keys: Sequence[Key]) -> None:
         """Acknowledge executions. The runner then deletes their output."""
-        await self._call(Ack(next(self._numbers), list(keys)))
+        await self._call(Ack(next(self._call_ids), list(keys)))
 
     def close(self) -> None:
         """Disconnect. The runner and its executions continue."""
-        self._on_lost = _ignore
+        self._on_lost = lambda: None
         self._channel.close()
 
-    async def _greet(self) -> None:
+    async def _handshake(self) -> None:
         self._channel.send(Hello(VERSIONS))
         try:
-            greeting = await asyncio.wait_for(self._greeting, _GREETING_TIMEOUT)
+            greeting = await asyncio.wait_for(self._greeting, _HANDSHAKE_TIMEOUT_SECONDS)
         except TimeoutError:
             self._channel.abort()
             raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
@@ -282,9 +280,9 @@ class Connection:
                 for event in events:
                     self._on_event(event)
             case Reply(call):
-                answer = self._calls.pop(call)
-                if not answer.cancelled():  # the caller no longer waits
-                    answer.set_result(message)
+                reply = self._calls.pop(call)
+                if not reply.cancelled():  # the caller no longer waits
+                    reply.set_result(message)
             case Welcome() | Incompatible():
                 self._greeting.set_result(message)
             case _:
@@ -303,18 +301,14 @@ class Connection:
     async def _call(self, message: Start | Kill | Ack) -> Reply:
         if not self._channel.open:
             raise ConnectionResetError("the runner is gone")
-        answer: asyncio.Future[Reply] = self._loop.create_future()
+        reply: asyncio.Future[Reply] = self._loop.create_future()
         self._channel.send(message)
-        self._calls[message.call] = answer
-        return await answer
+        self._calls[message.call] = reply
+        return await reply
 
 
-def _process_behind(transport: asyncio.BaseTransport) -> int:
+def _get_peer_pid(transport: asyncio.BaseTransport) -> int:
     """Return the pid of the process at the other end, in our pid namespace."""
-    end: socket.socket = transport.get_extra_info("socket")
-    credentials = end.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
+    sock: socket.socket = transport.get_extra_info("socket")
+    credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     return struct.unpack("3i", credentials)[0]
-
-
-def _ignore() -> None:
-    """Used before `listen` and after `close`."""

@@ -1,4 +1,5 @@
-"""The runner: answers agents on the Unix socket, handles signals, and decides when to end."""
+"""The server of the runner, the process that runs a node's jobs. It answers the node's agent on a Unix socket, sends it
+the events of executions, and decides when the runner exits."""
 
 from __future__ import annotations
 
@@ -34,18 +35,18 @@ from dkronpy.runner.takeover import Takeover
 
 log = logging.getLogger(__name__)
 
-_FIRST_AGENT_WITHIN: Final = 10.0  # seconds
-_CHECK_SPOOL_EVERY: Final = 60.0  # seconds
-_ENDED_WITHIN: Final = 0.01  # seconds that a result may wait for others, to be sent together
-_OTHERS_WITHIN: Final = 0.05  # seconds that other events may wait
-_UNREAD: Final = 32 << 20  # bytes an agent may leave unread; after that it has to reconnect
-_WELCOMED: Final = 16 << 20  # bytes of output in a `Welcome`; agents read the rest from the spool
+_FIRST_AGENT_TIMEOUT_SECONDS: Final = 10.0
+_SPOOL_CHECK_INTERVAL_SECONDS: Final = 60.0
+_MAX_RESULT_DELAY_SECONDS: Final = 0.01  # Events wait briefly, so that many are sent in one message.
+_MAX_EVENT_DELAY_SECONDS: Final = 0.05
+_MAX_UNREAD_BYTES: Final = 32 << 20  # An agent that falls further behind has to reconnect.
+_MAX_WELCOME_OUTPUT_BYTES: Final = 16 << 20  # The agent reads further output from the runner's files.
 
 
 class Runner:
-    """Serves until no agent is connected and every execution is acknowledged.
+    """Serves until no agent is connected and every execution is acknowledged, which means that its result is stored.
 
-    After a TERM or INT it takes no more orders, and ends once every execution is acknowledged."""
+    After SIGTERM or SIGINT, the runner starts nothing new, and exits once every execution is acknowledged."""
 
     def __init__(self, spool: Spool, takeover: Takeover, environment: Mapping[str, str]) -> None:
         """The jobs' processes inherit `environment`. Raises: OSError."""
@@ -53,16 +54,16 @@ class Runner:
         self._loop = asyncio.get_running_loop()
         self._agents: set[MessageSocket] = set()
         self._events: list[Started | Grown | Ended] = []
-        self._flushing: asyncio.TimerHandle | None = None
-        self._flushed = 0.0
-        self._starting: set[asyncio.Task[None]] = set()
+        self._flush_timer: asyncio.TimerHandle | None = None
+        self._flushed_at = 0.0
+        self._start_tasks: set[asyncio.Task[None]] = set()
         self._slot = takeover.slot
         self._listener: asyncio.Server | None = None
-        self._ending = False
+        self._shutting_down = False
         self.failed = False
         """Whether the runner ends because of an unexpected exception."""
         self._done = asyncio.Event()
-        self._timer = self._loop.call_later(_FIRST_AGENT_WITHIN, self._consider_end)
+        self._idle_timer = self._loop.call_later(_FIRST_AGENT_TIMEOUT_SECONDS, self._exit_if_idle)
         self._loop.set_exception_handler(self._on_failure)
         self._executions = Executions(spool, takeover, self._emit, environment)
 
@@ -72,12 +73,13 @@ class Runner:
         listener = socket.socket(socket.AF_UNIX)
         with self._slot.socket_address() as address:
             listener.bind(address)
-        # From Python 3.13 on, `create_unix_server` deletes its address at the end, which by then means another file.
+        # From Python 3.13 on, `create_unix_server` unlinks its address on close. That address goes through
+        # /proc/self/fd, and would name another file by then.
         self._listener = await self._loop.create_server(
             lambda: MessageSocket(FromAgent, self._on_message, self._on_closed), sock=listener
         )
         for signum in (signal.SIGTERM, signal.SIGINT):
-            self._loop.add_signal_handler(signum, self._asked_to_end)
+            self._loop.add_signal_handler(signum, self._begin_shutdown)
         self._loop.add_signal_handler(signal.SIGHUP, lambda: None)
         log.info("runner %d serves spool %s", os.getpid(), self._spool.id)
 
@@ -108,14 +110,14 @@ class Runner:
                 agent.abort()
             case Start():
                 task = self._loop.create_task(self._start(agent, message))
-                self._starting.add(task)
-                task.add_done_callback(self._started)
+                self._start_tasks.add(task)
+                task.add_done_callback(self._on_start_done)
             case Kill():
                 agent.send(Reply(message.call, done=self._executions.kill(message.key, force=message.force)))
             case Ack():
                 self._executions.ack(message.keys)
                 agent.send(Reply(message.call))
-                self._consider_end()
+                self._exit_if_idle()
             case _:
                 raise AssertionError(message)
 
@@ -125,28 +127,30 @@ class Runner:
             agent.send(Incompatible(f"this runner supports none of the protocol versions {hello.versions}"))
             agent.close()
             return
+        # The welcome already reflects the pending events, so the new agent must not get them again.
         self._flush()
-        agent.send(Welcome(version, self._spool.id, os.getpid(), _shortened(self._executions.status())))
+        agent.send(Welcome(version, self._spool.id, os.getpid(), _limit_output(self._executions.status())))
         self._agents.add(agent)
-        self._timer.cancel()
+        self._idle_timer.cancel()
 
     async def _start(self, agent: MessageSocket, message: Start) -> None:
-        if self._ending:
-            rejected = [(order.key, TOLD_TO_END) for order in message.orders]
+        if self._shutting_down:
+            rejected = [(dispatch.key, TOLD_TO_END) for dispatch in message.orders]
         else:
             rejected = await self._executions.start(message.orders)
         agent.send(Reply(message.call, rejected))
 
-    def _started(self, task: asyncio.Task[None]) -> None:
-        self._starting.discard(task)
+    def _on_start_done(self, task: asyncio.Task[None]) -> None:
+        self._start_tasks.discard(task)
         if not task.cancelled():
-            task.result()
-        self._consider_end()
+            task.result()  # raises the task's exception, which `_on_failure` then handles
+        self._exit_if_idle()
 
     def _on_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """End the runner. An unexpected exception may have left an execution in an inconsistent state, and the next
         runner restores it from the journal."""
         loop.default_exception_handler(context)
+        # asyncio sets "handle" if a callback has raised, but not for problems such as a broken connection.
         if "handle" in context and not self.failed:
             self.failed = True
             self._done.set()
@@ -155,62 +159,67 @@ class Runner:
     def _on_closed(self, agent: MessageSocket) -> None:
         if agent in self._agents:
             self._agents.remove(agent)
-            self._consider_end()
+            self._exit_if_idle()
 
     def _emit(self, event: Started | Grown | Ended) -> None:
-        """Send an event soon, together with others. A result only waits if there was another one just before."""
+        """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
         self._events.append(event)
         now = self._loop.time()
-        due = max(now, self._flushed + _ENDED_WITHIN) if isinstance(event, Ended) else now + _OTHERS_WITHIN
-        if self._flushing is None or due < self._flushing.when():
-            if self._flushing is not None:
-                self._flushing.cancel()
-            self._flushing = self._loop.call_at(due, self._flush)
+        due = (
+            max(now, self._flushed_at + _MAX_RESULT_DELAY_SECONDS)
+            if isinstance(event, Ended)
+            else now + _MAX_EVENT_DELAY_SECONDS
+        )
+        if self._flush_timer is None or due < self._flush_timer.when():
+            if self._flush_timer is not None:
+                self._flush_timer.cancel()
+            self._flush_timer = self._loop.call_at(due, self._flush)
 
     def _flush(self) -> None:
-        if self._flushing is not None:
-            self._flushing.cancel()
-            self._flushing = None
-        self._flushed = self._loop.time()
+        if self._flush_timer is not None:
+            self._flush_timer.cancel()
+            self._flush_timer = None
+        self._flushed_at = self._loop.time()
         events = self._events
         self._events = []
         if not events:
             return
+        # The journal comes first, so that the next runner knows everything that an agent has seen.
         self._executions.save()
         for agent in list(self._agents):
             agent.send(Events(events))
-            if agent.unsent > _UNREAD:
+            if agent.unsent > _MAX_UNREAD_BYTES:
                 log.warning("disconnected an agent: it left %d bytes unread", agent.unsent)
                 agent.abort()
 
-    def _asked_to_end(self) -> None:
-        self._ending = True
-        self._consider_end()
+    def _begin_shutdown(self) -> None:
+        self._shutting_down = True
+        self._exit_if_idle()
 
-    def _consider_end(self) -> None:
-        self._timer.cancel()
-        if self._executions.idle and not self._starting and (self._ending or not self._agents):
+    def _exit_if_idle(self) -> None:
+        self._idle_timer.cancel()
+        if self._executions.idle and not self._start_tasks and (self._shutting_down or not self._agents):
             self._done.set()
         elif not self._agents:
-            self._timer = self._loop.call_later(_CHECK_SPOOL_EVERY, self._check_spool)
+            self._idle_timer = self._loop.call_later(_SPOOL_CHECK_INTERVAL_SECONDS, self._check_spool)
 
     def _check_spool(self) -> None:
         if self._slot.socket.exists():
-            self._consider_end()
+            self._exit_if_idle()
         else:
             log.error("the spool was deleted, so no agent can connect any more: jobs continue without a runner")
             self._done.set()
 
 
-def _shortened(statuses: list[ExecutionStatus]) -> list[ExecutionStatus]:
-    """Limit the output in these to `_WELCOMED` bytes in total."""
-    left = _WELCOMED
+def _limit_output(statuses: list[ExecutionStatus]) -> list[ExecutionStatus]:
+    """Return the statuses with at most `_MAX_WELCOME_OUTPUT_BYTES` of output in total."""
+    remaining_bytes = _MAX_WELCOME_OUTPUT_BYTES
     shortened: list[ExecutionStatus] = []
     for status in statuses:
         ended = status.ended
         if ended is not None:
-            left -= len(ended.tail)
-            if left < 0:
+            remaining_bytes -= len(ended.tail)
+            if remaining_bytes < 0:
                 ended = msgspec.structs.replace(ended, tail_start=ended.size, tail=b"")
         shortened.append(msgspec.structs.replace(status, ended=ended))
     return shortened

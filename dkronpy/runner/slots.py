@@ -1,4 +1,4 @@
-"""The slots of a spool. Each runner has one, with these files:
+"""A slot is the directory of one runner process within the spool, where a node keeps its jobs' results. It holds:
 
     lock         held by the slot's runner
     journal      see `dkronpy.runner.journal`
@@ -17,36 +17,32 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-_MORE: Final = "slots"
+_EXTRA_SLOTS_DIRECTORY: Final = "slots"
 
 
 class Slot:
-    """One slot. `name` is its path within the spool."""
+    """One runner's directory. `name` is its path within the spool."""
 
     def __init__(self, spool: Path, name: str) -> None:
         self.name = name
         self.path = spool / name
         self.journal = self.path / "journal"
         self.socket = self.path / "runner.sock"
-        self._lock = -1
+        self._lock_fd = -1
 
     def take(self) -> bool:
-        """Take the slot if it is free, until `leave` or the end of this process. Returns whether it was free.
-
-        Raises: OSError.
-        """
+        """Lock the slot until `unlock` or the end of this process, and return whether it was free. Raises OSError."""
         lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(lock)
             return False
-        self._lock = lock
+        self._lock_fd = lock
         return True
 
     def leave(self) -> None:
-        """Free the slot."""
-        os.close(self._lock)
+        os.close(self._lock_fd)
 
     @contextmanager
     def socket_address(self) -> Generator[str]:
@@ -60,15 +56,15 @@ class Slot:
 
 def slots(spool: Path) -> list[Slot]:
     """Return all slots, in a fixed order."""
-    more: list[int] = []
+    numbers: list[int] = []
     with suppress(FileNotFoundError):
-        more = sorted(map(int, os.listdir(spool / _MORE)))
-    return [Slot(spool, "."), *(Slot(spool, f"{_MORE}/{number}") for number in more)]
+        numbers = sorted(map(int, os.listdir(spool / _EXTRA_SLOTS_DIRECTORY)))
+    return [Slot(spool, "."), *(Slot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{number}") for number in numbers)]
 
 
 def add(spool: Path) -> Slot:
-    """Create another slot and take it. Raises: OSError."""
-    slot = Slot(spool, f"{_MORE}/{len(slots(spool))}")
+    """Create another slot and lock it. Raises: OSError."""
+    slot = Slot(spool, f"{_EXTRA_SLOTS_DIRECTORY}/{len(slots(spool))}")
     for directory in (slot.path.parent, slot.path):
         directory.mkdir(mode=0o700, exist_ok=True)
     slot.take()

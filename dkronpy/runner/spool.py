@@ -1,4 +1,5 @@
-"""The spool."""
+"""The spool is the directory where a node keeps the output of executions until the leader has stored it. The runner
+(the process that runs the jobs) writes the output, and the node's agent reads it."""
 
 from __future__ import annotations
 
@@ -49,7 +50,7 @@ def sync_directory(path: Path) -> None:
 
 # ---- The spool directory.
 #
-#     id           a random id. A new disk gets a new one, and orders for another spool don't count here
+#     id           a random id. A new disk gets a new id, so that dispatches meant for the old spool are recognised
 #     starting     locked while a runner starts
 #     runner.log   the runners' log
 #     runner.died  why the last runner died, until the next one has started
@@ -57,22 +58,21 @@ def sync_directory(path: Path) -> None:
 #
 # Each runner also has a slot, see `dkronpy.runner.slots`.
 #
-# An execution's output is kept in a few files, of which the oldest are deleted.
+# An execution's output is split into files, its *segments*. The oldest segments are deleted.
 
 CAP: Final = 1 << 20
-"""The size of an output file in bytes."""
 
 FILES: Final = 2
-"""The most files of one output. So the spool keeps at least the newest `CAP` bytes."""
+"""The most segments of one output. With two, the spool always has the newest `SEGMENT_BYTES`."""
 
 FILES_PROCESSED: Final = 65
-"""The most files of an output that processors need. The leader may be that far behind before they miss something."""
+"""The limit for a job with processors, which forward all output. The leader may lag this far before they miss any."""
 
 INLINE: Final = 8 << 10
 """The most bytes of output that a result carries with it."""
 
-_TURN: Final = 256 << 10  # bytes read from one execution before others get a turn
-_NO_SPLICE: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM})
+_MAX_DRAIN_BYTES: Final = 256 << 10  # After this much, the other executions get a turn.
+_SPLICE_UNSUPPORTED_ERRNOS: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM})
 """How a file system, a kernel or a seccomp filter refuses `splice`."""
 
 
@@ -95,7 +95,7 @@ class Spool:
         for directory in (path, path / "out"):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             directory.chmod(0o700)
-        self.id = self._identity()
+        self.id = self._load_or_create_id()
 
     def outputs(self) -> list[str]:
         """Return the names of the executions that have output."""
@@ -109,16 +109,17 @@ class Spool:
         """Return the output of an execution that another runner started."""
         return SpoolOutput.resume(output_directory(self.path, name))
 
-    def _identity(self) -> str:
+    def _load_or_create_id(self) -> str:
         path = self.path / "id"
+        # Without a journal, the spool no longer knows what has started, so it must not keep its id.
         if path.exists() and any(slot.journal.exists() for slot in slots(self.path)):
             stored = path.read_bytes().strip()
             if stored.isalnum():
                 return stored.decode()
             log.warning("%s is damaged, so the spool gets a new id", path)
-        identity = os.urandom(8).hex()
-        replace_file(path, identity + "\n")
-        return identity
+        spool_id = os.urandom(8).hex()
+        replace_file(path, spool_id + "\n")
+        return spool_id
 
 
 def note_line(text: str) -> bytes:
@@ -131,12 +132,12 @@ class SpoolOutput:
 
     def __init__(self, directory: Path | str, cap: int = CAP, files: int = FILES) -> None:
         self._directory = str(directory)
-        self._most = files
-        self._cap = cap
+        self._max_segments = files
+        self._segment_bytes = cap
         self._fd = -1
-        self._start = 0
+        self._segment_start = 0
         self._hash = hashlib.sha256()
-        self._whole = True
+        self._hash_is_complete = True
         self._can_splice = True
         self._at_line_start = True
         self._marks: OutputMarks | None = OutputMarks()
@@ -145,7 +146,7 @@ class SpoolOutput:
         self.end = b""
         """The last `INLINE` bytes, also if the disk had no room for them."""
         self.cut = ""
-        """Why some of the newest bytes are missing. Empty if none are."""
+        """The message that says why some output could not be written, or ""."""
         self._segments: list[int] = []
         self.copy: OutputFile | None = None
         """The file in the run's directory that has the output, too."""
@@ -154,13 +155,13 @@ class SpoolOutput:
 
     @classmethod
     def resume(cls, directory: Path | str, cap: int = CAP) -> SpoolOutput:
-        """Continue where another runner stopped, with as many files."""
+        """Continue an output that another runner began. It may keep as many segments as it has now."""
         existing = segments(directory)
         output = cls(directory, cap, max(len(existing), FILES))
         output._segments = existing
         output._marks = None
         if output._segments:
-            output._take_over(output._segments[-1])
+            output._load_segments(output._segments[-1])
         return output
 
     @property
@@ -169,7 +170,7 @@ class SpoolOutput:
         return self.end if len(self.end) == self.size else b""
 
     def copy_to(self, directory: Path) -> None:
-        """Also write the output to a file in the run's directory, from the first byte that it lacks."""
+        """Also write the output to a file in the run's directory, beginning with the bytes that this file lacks."""
         try:
             self.copy = copy = OutputFile(directory)
         except FileNotFoundError:
@@ -179,13 +180,13 @@ class SpoolOutput:
             return
         offset = copy.size
         while offset < self.size:
-            offset, data = read_output(self._directory, offset, _TURN)
+            offset, data = read_output(self._directory, offset, _MAX_DRAIN_BYTES)
             if not data:
                 return  # the spool has dropped it
             copy.append(data)
             offset += len(data)
 
-    def drain(self, pipe: int, limit: int = _TURN) -> bool:
+    def drain(self, pipe: int, limit: int = _MAX_DRAIN_BYTES) -> bool:
         """Move at most `limit` bytes from `pipe` into the spool. Returns False once the pipe is empty and no process
         can write to it.
 
@@ -202,19 +203,19 @@ class SpoolOutput:
         return True
 
     def append(self, data: bytes, *, last: bool = False) -> None:
-        """Write output of the job. `last`: what could be the beginning of a secret is no longer held back."""
+        """Write output of the job. With `last`, also flush the bytes that the mask held back as a possible secret."""
         self._write(data if self.mask is None else self.mask.feed(data, last=last))
 
     def _write(self, data: bytes) -> None:
         view = memoryview(data)
         while view:
             try:
-                written = os.pwrite(self._file(), view[: self._room], self.size - self._start)
+                written = os.pwrite(self._open_segment(), view[: self._free_bytes], self.size - self._segment_start)
             except OSError as error:
                 if self._make_room(error):
                     continue
                 written = len(view)
-            self._count(bytes(view[:written]))
+            self._track_output(bytes(view[:written]))
             view = view[written:]
 
     def note(self, text: str) -> None:
@@ -225,21 +226,20 @@ class SpoolOutput:
     def sha256(self) -> str:
         """Return the SHA-256 of all bytes written, in hex. Empty if this runner can't know: part of the output was
         dropped before it took over."""
-        return self._hash.hexdigest() if self._whole else ""
+        return self._hash.hexdigest() if self._hash_is_complete else ""
 
     def marks(self) -> bytes:
-        """Return when the lines were written. Empty if this runner can't know, because it has taken over."""
+        """Return the encoded times at which lines were written, or b"" if another runner began the output."""
         return b"" if self._marks is None else self._marks.encode()
 
     def close(self) -> None:
-        """Close the files. There is no more output."""
         self.append(b"", last=True)
         self._close_segment()
         if self.copy is not None:
             self.copy.close()
 
     def remove(self) -> None:
-        """Delete it from the disk."""
+        """Delete the output from the disk."""
         self.close()
         if not self._segments:
             return
@@ -247,7 +247,7 @@ class SpoolOutput:
             self._drop_oldest()
         try:
             os.rmdir(self._directory)
-        except OSError as error:  # a job can reach it, too
+        except OSError as error:  # a job may have put files there
             log.warning("can't delete the output of an execution: %s", error)
 
     def _close_segment(self) -> None:
@@ -256,44 +256,47 @@ class SpoolOutput:
             self._fd = -1
 
     @property
-    def _room(self) -> int:
-        return self._start + self._cap - self.size
+    def _free_bytes(self) -> int:
+        return self._segment_start + self._segment_bytes - self.size
 
-    def _move(self, pipe: int, most: int) -> int:
+    def _move(self, pipe: int, limit: int) -> int:
         """Move bytes from `pipe` into the spool, and return how many."""
         try:
             if self.mask is not None or not self._can_splice:
-                data = os.read(pipe, most)
+                data = os.read(pipe, limit)
                 self.append(data)
                 return len(data)
-            moved = os.splice(pipe, self._file(), min(self._room, most), offset_dst=self.size - self._start)
+            moved = os.splice(
+                pipe, self._open_segment(), min(self._free_bytes, limit), offset_dst=self.size - self._segment_start
+            )
         except BlockingIOError:
             return 0  # another process has read the bytes
         except OSError as error:
-            if error.errno in _NO_SPLICE:
+            if error.errno in _SPLICE_UNSUPPORTED_ERRNOS:
                 self._can_splice = False
                 return 0
             if self._make_room(error):
                 return 0
-            data = os.read(pipe, most)
-            self._count(data)
+            # The bytes can't be stored, but must leave the pipe, or the job would block.
+            data = os.read(pipe, limit)
+            self._track_output(data)
             return len(data)
-        self._count(os.pread(self._fd, moved, self.size - self._start))
+        self._track_output(os.pread(self._fd, moved, self.size - self._segment_start))
         return moved
 
-    def _file(self) -> int:
-        """Return the file for the next byte."""
-        if self._fd >= 0 and self._room > 0:
+    def _open_segment(self) -> int:
+        """Return the descriptor of the segment for the next byte. Begin a new segment if the current one is full."""
+        if self._fd >= 0 and self._free_bytes > 0:
             return self._fd
         self._close_segment()
         if not self._segments:
             with suppress(FileExistsError):
                 os.mkdir(self._directory, 0o700)
-        self._fd = os.open(self._file_at(self.size), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        self._start = self.size
+        self._fd = os.open(self._segment_path(self.size), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        self._segment_start = self.size
         if self.size not in self._segments:
             self._segments.append(self.size)
-        if len(self._segments) > self._most:
+        if len(self._segments) > self._max_segments:
             self._drop_oldest()
         return self._fd
 
@@ -316,12 +319,13 @@ class SpoolOutput:
 
     def _drop_oldest(self) -> None:
         with suppress(FileNotFoundError):
-            os.unlink(self._file_at(self._segments.pop(0)))
+            os.unlink(self._segment_path(self._segments.pop(0)))
 
-    def _file_at(self, start: int) -> str:
+    def _segment_path(self, start: int) -> str:
         return f"{self._directory}/{start}"
 
-    def _count(self, data: bytes) -> None:
+    def _track_output(self, data: bytes) -> None:
+        """Update the size, the hash, the line times, the tail and the copy with new output."""
         if not data:
             return
         if self._marks is not None:
@@ -333,16 +337,17 @@ class SpoolOutput:
             self.copy.append(data)
         self.end = (self.end + data[-INLINE:])[-INLINE:]
 
-    def _take_over(self, last: int) -> None:
+    def _load_segments(self, last: int) -> None:
+        """Rebuild the state from the segments on the disk, and reopen the `last` segment if it has room."""
         for start in self._segments:
-            data = Path(self._file_at(start)).read_bytes()
+            data = Path(self._segment_path(start)).read_bytes()
             if start != self.size:
-                self._whole = False
+                self._hash_is_complete = False
                 self.size, self.end = start, b""
-            self._count(data)
-        if self._cap > self.size - last:
-            self._fd = os.open(self._file_at(last), os.O_RDWR | os.O_CLOEXEC)
-            self._start = last
+            self._track_output(data)
+        if self._segment_bytes > self.size - last:
+            self._fd = os.open(self._segment_path(last), os.O_RDWR | os.O_CLOEXEC)
+            self._segment_start = last
 
 
 def segments(directory: Path | str) -> list[int]:

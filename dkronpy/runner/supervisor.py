@@ -1,4 +1,5 @@
-"""Supervises the processes of executions: output, timeouts, memory, signals, and adoption from a dead runner."""
+"""Supervises the jobs' processes for the runner: reads their output, enforces timeouts and memory limits, stops them,
+and adopts the processes of a runner that died."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ from typing import Final, Protocol
 from dkronpy.core.model.nodes.order import Order
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.deaths import describe_exception, runner_died, signal_name
 from dkronpy.runner.directories import Directories
@@ -29,31 +30,32 @@ from dkronpy.runner.system import process
 from dkronpy.runner.system.process import Readers
 from dkronpy.runner.system.users import Login
 from dkronpy.runner.system.watch import ProcessWatch
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
-_CHECK_EVERY: Final = 0.1  # seconds between checks for remaining processes of an execution that is being stopped
-_KILLED_WITHIN: Final = 10**9  # ns to wait until killed processes have ended
-_MEMORY_EVERY: Final = 1.0  # seconds
-_DISCARD_EVERY: Final = 0.1  # seconds
-_DISCARDED: Final = 64 << 10  # bytes
-_HOSTED_GRACE: Final = 10 * SECOND
-"""How much longer than its grace (ns) an executor has to end what it has started elsewhere."""
-_REAPED_WITHIN: Final = 5.0  # seconds to wait until the parent of an adopted process has reaped it
-_TRAILING_EVERY: Final = 0.5  # seconds between checks for trailing output
-_TRAILING_QUIET: Final = 4  # checks without new output before the output is closed
-_TRAILING_LONGEST: Final = 20  # checks
-_LEASE_AFTER: Final = 0.01  # seconds after a process has opened the output file; doubled while it has it open, …
-_LEASE_EVERY: Final = 1.0  # … up to this
-_CUT: Final = "output cut here: 10 s after the job ended, a process that it left behind was still writing"
-_UNMASKED: Final = (
+_STOP_CHECK_INTERVAL_SECONDS: Final = 0.1
+_KILL_TIMEOUT_NS: Final = SECOND  # how long killed processes get to disappear
+_MEMORY_CHECK_INTERVAL_SECONDS: Final = 1.0
+_DISCARD_INTERVAL_SECONDS: Final = 0.1
+_DISCARD_CHUNK_BYTES: Final = 64 << 10
+_EXECUTOR_EXTRA_GRACE_NS: Final = 10 * SECOND
+"""An executor, such as `docker`, gets this much more than the job's grace period to stop its remote work."""
+_REAP_TIMEOUT_SECONDS: Final = 5.0  # how long the parent of an adopted process gets to reap it
+_TRAILING_INTERVAL_SECONDS: Final = 0.5
+_MAX_QUIET_CHECKS: Final = 4  # checks without new output before the output is closed
+_MAX_TRAILING_CHECKS: Final = 20
+_FIRST_LEASE_DELAY_SECONDS: Final = 0.01
+_MAX_LEASE_DELAY_SECONDS: Final = 1.0
+_OUTPUT_CUT_NOTE: Final = "output cut here: 10 s after the job ended, a process that it left behind was still writing"
+_CANNOT_MASK_NOTE: Final = (
     "further output is left out: the runner died, and the next one can't mask the job's secrets, because the job has "
     "removed DKRON_RUN_KEY from its environment"
 )
-_FAULTS_OF_NODES: Final = frozenset(
+_NODE_FAULT_ERRNOS: Final = frozenset(
     {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO}
 )
-"""Errors at a start that say nothing about the job."""
+"""A start that fails with one of these errors is the node's fault, and not the job's."""
 
 
 class Listener(Protocol):
@@ -83,10 +85,10 @@ class Listener(Protocol):
 
 
 class Supervisor:
-    """Starts and watches processes, and reports to a `Listener`.
+    """Starts and watches processes, and reports to an `ExecutionListener`.
 
     An execution ends when its main process ends. Processes that it leaves behind keep running, as with cron. But when
-    an execution is stopped, all its processes get TERM, and KILL after the grace.
+    an execution is stopped, all its processes get TERM, and KILL after the grace period.
 
     The output ends when no process has it open any more: `tee` may be slower than the shell before it. A process that
     was left behind, such as a service, may keep it open forever. So the output also ends after 2 s without new data,
@@ -95,42 +97,47 @@ class Supervisor:
     """
 
     def __init__(
-        self, listener: Listener, environment: Mapping[str, str], spool: str, directories: Directories, death: str = ""
+        self,
+        listener: Listener,
+        environment: Mapping[str, str],
+        spool_id: str,
+        directories: Directories,
+        death_cause: str = "",
     ) -> None:
-        """Every process inherits `environment`. `spool` is the spool's id. `death` says why the previous runner died,
-        if that is known."""
-        self._gone = f"{runner_died(death)}, so it is unknown how the process ended"
+        """Every process inherits `environment`. `spool_id` identifies the runner's data directory. `death_cause` says
+        why the previous runner died, if that is known."""
+        self._lost_error = f"{runner_died(death_cause)}, so it is unknown how the process ended"
         self._listener = listener
         self._launcher = Launcher(environment, directories)
-        self._spool = spool
+        self._spool_id = spool_id
         self._loop = asyncio.get_running_loop()
         self._readers = Readers()
         self._children: dict[int, LocalExecution] = {}
-        """Executions by their main process, and by their other processes that got a signal."""
+        """Maps the pids of main processes, and of other processes that got a signal, to their executions."""
         self._reaped: list[tuple[LocalExecution, Exited]] = []
-        """Executions whose main process has ended, until that is handled."""
+        """The executions whose main process has ended since the last `poll`."""
         self._unwatched: list[LocalExecution] = []
-        """Executions whose output is not read yet, unless they have ended."""
-        self._limited: set[LocalExecution] = set()
-        self._copied: set[LocalExecution] = set()
+        """The executions whose pipe the next `poll` begins to watch. A very short job has closed its pipe by then."""
+        self._memory_limited: set[LocalExecution] = set()
+        self._with_output_file: set[LocalExecution] = set()
         """Executions whose output other processes can read as a file."""
-        self._exit_codes: set[asyncio.Task[int | None]] = set()
+        self._exit_code_tasks: set[asyncio.Task[int | None]] = set()
         """The tasks that wait for the exit code of an adopted process."""
-        self._discarded: set[int] = set()
-        self._none_discarded = asyncio.Event()
-        self._checking = False
+        self._discarded_pipes: set[int] = set()
+        self._discarding_done = asyncio.Event()
+        self._memory_check_scheduled = False
         process.raise_file_limit()
         process.become_subreaper()
         self._loop.add_signal_handler(signal.SIGIO, self._serve_readers)
 
-    def start(self, execution: LocalExecution, config: ShellConfig, order: Order) -> None:
+    def start(self, execution: LocalExecution, config: ShellConfig, dispatch: Order) -> None:
         """Start the main process of an execution. If that fails, the execution has ended."""
         try:
             login = Login() if execution.login is None else execution.login.result()
-            child = self._launcher.launch(config, order, login, self._mark(execution), execution.output)
+            child = self._launcher.launch(config, dispatch, login, self._mark(execution), execution.output)
         except NotStartedError as error:
-            unable = isinstance(error.__cause__, OSError) and error.__cause__.errno in _FAULTS_OF_NODES
-            self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=unable)
+            node_fault = isinstance(error.__cause__, OSError) and error.__cause__.errno in _NODE_FAULT_ERRNOS
+            self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=node_fault)
             return
         except Exception as error:
             log.exception("can't start a command", extra={"job": execution.key[0]})
@@ -141,7 +148,7 @@ class Supervisor:
         pid = child.main.pid
         self._children[pid] = execution
         execution.pipe = child.pipe
-        self._listener.started(execution, self._spawned(execution, time.time_ns(), child.main, child.inode))
+        self._listener.started(execution, self._make_spawn_record(execution, time.time_ns(), child.main, child.inode))
         self._watch(execution)
 
     def adopt(self, execution: LocalExecution, same_boot: bool) -> None:
@@ -151,37 +158,37 @@ class Supervisor:
             # The runner died just before it started the process, or before it recorded the start.
             main = process.find_main_process(self._mark(execution))
             if main is not None and (inode := process.output_pipe(main.pid)) is not None:
-                spawned = self._spawned(execution, execution.accepted.at, main, inode)
+                spawned = self._make_spawn_record(execution, execution.accepted.at, main, inode)
                 self._listener.started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
-            self._listener.finished(execution, State.LOST, None, self._gone)
+            self._listener.finished(execution, State.LOST, None, self._lost_error)
             return
         members = process.family(process.processes(), spawned.main, self._mark(execution))
         execution.pipe = process.reopen_pipe(members, spawned.pipe)
         if execution.accepted.secrets and execution.pipe >= 0:
             if (mask := unlocked(execution.accepted.secrets, process.find_variable(members, KEY))) is None:
-                execution.output.note(_UNMASKED)
+                execution.output.note(_CANNOT_MASK_NOTE)
             else:
                 execution.output.mask = mask
         if execution.exited is not None:
             self._watch_output(execution)
-            self._main_ended(execution)
+            self._on_main_exit(execution)
             return
         if members and spawned.main.is_(members[0]):
             with suppress(ProcessLookupError):  # the process has just ended
                 watch = ProcessWatch(spawned.main.pid)
-                watch.on_end(partial(self._adopted_exited, execution, watch))
+                watch.on_end(partial(self._on_adopted_exit, execution, watch))
                 self._watch(execution)
                 return
-        self._exited(execution, None)
+        self._record_adopted_exit(execution, None)
 
-    def stop(self, execution: LocalExecution, state: State, error: str, grace: int) -> None:
-        """Send TERM to an execution's processes, and KILL after `grace` ns. It will end in `state` with `error`.
-        Without a grace, an executor gets INT instead of TERM.
+    def stop(self, execution: LocalExecution, state: State, error: str, grace: DurationNs) -> None:
+        """Send TERM to an execution's processes, and KILL after `grace`. The execution will end in `state` with
+        `error`. If `grace` is 0, an executor's process gets INT, which tells it to stop its remote work at once.
 
-        If the execution is being stopped already, only an earlier KILL has an effect."""
+        If the execution is already being stopped, this call can only bring the KILL forward."""
         main, hosted = execution.main, execution.accepted.hosted
-        kill_at = time.monotonic_ns() + grace + (_HOSTED_GRACE if hosted else 0)
+        kill_at = time.monotonic_ns() + grace + (_EXECUTOR_EXTRA_GRACE_NS if hosted else 0)
         if main is None:
             return
         if execution.stopping is not None:
@@ -191,16 +198,16 @@ class Supervisor:
         self._listener.stopping(execution, Stopping(execution.id, state, error, kill_at))
         if grace or hosted:
             first = signal.SIGTERM if grace else signal.SIGINT
-            self._signalled(execution, process.signal_family(main, self._mark(execution), first))
+            self._track_pids(execution, process.signal_family(main, self._mark(execution), first))
         self._set_timer(execution)
 
     async def discard(self) -> None:
         """Keep reading the output of processes that were left behind. They would hang on a full pipe."""
-        if self._discarded:
-            await self._none_discarded.wait()
+        if self._discarded_pipes:
+            await self._discarding_done.wait()
 
     def reap(self) -> None:
-        """Note when and how processes have ended, and what they have used. The next runner then knows it, too."""
+        """Collect the exit codes and resource usage of ended processes, and have them journaled for the next runner."""
         ended: list[tuple[LocalExecution, int]] = []
         for pid, code, usage in process.reap():
             execution = self._children.pop(pid, None)
@@ -210,42 +217,46 @@ class Supervisor:
             if execution.main is not None and pid == execution.main.pid:
                 ended.append((execution, code))
         now = time.time_ns()
-        for execution, code in ended:  # now that the usage of all that have ended is known
+        for execution, code in ended:  # a second pass, so that the usage includes every reaped process
             exited = Exited(execution.id, now, code, execution.usage)
             self._read_rest(execution)
             self._listener.exited(execution, exited)
             self._reaped.append((execution, exited))
 
     def attend(self) -> None:
-        """Handle the ends of processes, and read the output of those that have started and still run."""
+        """Handle the processes that have ended, and begin to read the output of newly started processes."""
         self.reap()
         reaped = list(self._reaped)
         self._reaped.clear()
         for execution, exited in reaped:
             execution.exited = exited
-            self._main_ended(execution)
+            self._on_main_exit(execution)
         for execution in self._unwatched:
             if execution.pipe >= 0:
-                self._readers.add(execution.pipe, self._readable, execution)
+                self._readers.add(execution.pipe, self._on_readable, execution)
         self._unwatched.clear()
 
     def _mark(self, execution: LocalExecution) -> str:
-        return f"{self._spool}-{execution.id}"
+        """Return the value of the environment variable that identifies the execution's processes."""
+        return f"{self._spool_id}-{execution.id}"
 
-    def _spawned(self, execution: LocalExecution, at: int, main: process.MainProcess, pipe: int) -> Spawned:
+    def _make_spawn_record(
+        self, execution: LocalExecution, at: TimeNs, main: process.MainProcess, pipe: int
+    ) -> Spawned:
         timeout = execution.accepted.timeout
-        return Spawned(execution.id, at, main, pipe, timeout and time.monotonic_ns() + timeout)
+        deadline = time.monotonic_ns() + timeout if timeout else 0
+        return Spawned(execution.id, at, main, pipe, deadline)
 
     def _watch_output(self, execution: LocalExecution) -> None:
         if execution.accepted.output_file:
-            self._copied.add(execution)
-            self._lease(execution, _LEASE_AFTER)
+            self._with_output_file.add(execution)
+            self._acquire_lease(execution)
         self._unwatched.append(execution)
 
     def _watch(self, execution: LocalExecution) -> None:
         self._watch_output(execution)
         if execution.accepted.memory:
-            self._limited.add(execution)
+            self._memory_limited.add(execution)
             self._check_memory_later()
         self._set_timer(execution)
 
@@ -257,7 +268,7 @@ class Supervisor:
         elif execution.spawned is not None and execution.spawned.deadline:
             execution.timer = self._loop.call_at(execution.spawned.deadline / 1e9, self._time_out, execution)
 
-    def _readable(self, execution: LocalExecution) -> None:
+    def _on_readable(self, execution: LocalExecution) -> None:
         before = execution.output.size
         if not execution.output.drain(execution.pipe):
             self._drop_pipe(execution)
@@ -266,24 +277,25 @@ class Supervisor:
         if execution.trailing and execution.pipe < 0:
             self._finish(execution)
 
-    def _lease(self, execution: LocalExecution, retry: float) -> None:
-        """Make processes that open the copy of the output wait. If one still has it open, try again after `retry` s."""
+    def _acquire_lease(self, execution: LocalExecution, backoff: Backoff | None = None) -> None:
+        """Take the file lease that makes readers of `output.txt` wait. Retry while a process has the file open."""
         copy = execution.output.copy
         if copy is not None and not copy.lease():
-            self._loop.call_later(retry, self._lease, execution, min(2 * retry, _LEASE_EVERY))
+            backoff = backoff or Backoff(_FIRST_LEASE_DELAY_SECONDS, _MAX_LEASE_DELAY_SECONDS)
+            self._loop.call_later(backoff.next_delay(), self._acquire_lease, execution, backoff)
 
     def _serve_readers(self) -> None:
-        """Let processes that have opened a copy of the output find everything that was written before."""
-        for execution in list(self._copied):
+        """Handle SIGIO: a process is opening an `output.txt`. Bring the file up to date, and let the process go on."""
+        for execution in list(self._with_output_file):
             copy = execution.output.copy
             if copy is not None and copy.awaited:
                 if execution.pipe >= 0:
-                    self._readable(execution)
+                    self._on_readable(execution)
                 copy.release()
-                self._loop.call_later(_LEASE_AFTER, self._lease, execution, _LEASE_AFTER)
+                self._loop.call_later(_FIRST_LEASE_DELAY_SECONDS, self._acquire_lease, execution)
 
     def _read_rest(self, execution: LocalExecution) -> None:
-        """Read what processes have written. Close the pipe if none has it open any more."""
+        """Read everything that is in the pipe now. Close the pipe if no process has it open any more."""
         if execution.pipe >= 0 and not execution.output.drain(
             execution.pipe, fcntl.fcntl(execution.pipe, fcntl.F_GETPIPE_SZ)
         ):
@@ -303,62 +315,64 @@ class Supervisor:
 
     def _kill(self, execution: LocalExecution) -> None:
         if execution.exited is not None:
-            self._wait_for_family(execution)
+            self._wait_for_process_tree(execution)
         elif execution.main is not None:
-            self._signalled(execution, process.kill_family(execution.main, self._mark(execution)))
+            self._track_pids(execution, process.kill_family(execution.main, self._mark(execution)))
 
-    def _signalled(self, execution: LocalExecution, pids: Sequence[int]) -> None:
-        """Remember whose processes these are, in case their parent dies before it can reap them. Another execution's
-        main process remains its own."""
+    def _track_pids(self, execution: LocalExecution, pids: Sequence[int]) -> None:
+        """Attribute these pids to the execution, so that their usage counts if their parent dies and the runner reaps
+        them. A pid that already belongs to another execution stays there."""
         main = execution.main.pid if execution.main else 0
         self._children = {pid: execution for pid in pids if pid != main} | self._children
 
-    def _adopted_exited(self, execution: LocalExecution, watch: ProcessWatch) -> None:
+    def _on_adopted_exit(self, execution: LocalExecution, watch: ProcessWatch) -> None:
         def done(task: asyncio.Task[int | None]) -> None:
-            self._exit_codes.remove(task)
+            self._exit_code_tasks.remove(task)
             watch.close()
             if not task.cancelled():  # the runner ends
-                self._exited(execution, task.result())
+                self._record_adopted_exit(execution, task.result())
 
         if execution.stopping is None:
             self._cancel_timer(execution)  # it ended in time
-        task = self._loop.create_task(watch.exit_code(_REAPED_WITHIN))
-        self._exit_codes.add(task)
+        task = self._loop.create_task(watch.exit_code(_REAP_TIMEOUT_SECONDS))
+        self._exit_code_tasks.add(task)
         task.add_done_callback(done)
 
-    def _exited(self, execution: LocalExecution, code: int | None) -> None:
+    def _record_adopted_exit(self, execution: LocalExecution, code: int | None) -> None:
         """Handle the end of an adopted process."""
         execution.exited = Exited(execution.id, time.time_ns(), code, execution.usage)
         self._read_rest(execution)
         self._listener.exited(execution, execution.exited)
-        self._main_ended(execution)
+        self._on_main_exit(execution)
 
-    def _main_ended(self, execution: LocalExecution) -> None:
+    def _on_main_exit(self, execution: LocalExecution) -> None:
         if execution.stopping is None:
-            self._ended(execution)
+            self._drain_and_finish(execution)
         else:
-            self._wait_for_family(execution)
+            self._wait_for_process_tree(execution)
 
-    def _wait_for_family(self, execution: LocalExecution) -> None:
-        """Let the other processes of a stopped execution run until its grace ends, then kill them. `reap` then learns
-        what they have used."""
+    def _wait_for_process_tree(self, execution: LocalExecution) -> None:
+        """Let the remaining processes of a stopped execution run until its grace period ends, and then kill them."""
         main, stopping, exited = execution.main, execution.stopping, execution.exited
         if main is None or stopping is None or exited is None:
             return
-        left, mark, own = stopping.kill_at - time.monotonic_ns(), self._mark(execution), os.getpid()
-        if left <= 0:
-            self._signalled(execution, process.kill_family(main, mark))
-        if left > -_KILLED_WITHIN and any(
-            p.alive or p.parent == own for p in process.family(process.processes(), main, mark)
+        grace_left, mark, own_pid = stopping.kill_at - time.monotonic_ns(), self._mark(execution), os.getpid()
+        if grace_left <= 0:
+            self._track_pids(execution, process.kill_family(main, mark))
+        # A zombie child of the runner counts, too: its resource usage is only known after `reap`.
+        if grace_left > -_KILL_TIMEOUT_NS and any(
+            member.alive or member.parent == own_pid for member in process.family(process.processes(), main, mark)
         ):
             self._cancel_timer(execution)
-            execution.timer = self._loop.call_later(_CHECK_EVERY, self._wait_for_family, execution)
+            execution.timer = self._loop.call_later(
+                _STOP_CHECK_INTERVAL_SECONDS, self._wait_for_process_tree, execution
+            )
         else:
-            self._ended(execution)
+            self._drain_and_finish(execution)
 
-    def _ended(self, execution: LocalExecution) -> None:
+    def _drain_and_finish(self, execution: LocalExecution) -> None:
         """Read the output to its end. Usually there is nothing more to wait for."""
-        self._limited.discard(execution)
+        self._memory_limited.discard(execution)
         self._cancel_timer(execution)
         self._read_rest(execution)
         if execution.pipe < 0 or execution.exited is None:
@@ -366,39 +380,40 @@ class Supervisor:
             return
         execution.trailing = True
         self._listener.output_grown(execution)
-        self._wait_for_output(execution, _TRAILING_LONGEST, _TRAILING_QUIET, execution.output.size)
+        self._wait_for_output(execution, _MAX_TRAILING_CHECKS, _MAX_QUIET_CHECKS, execution.output.size)
 
-    def _wait_for_output(self, execution: LocalExecution, left: int, quiet: int, size: int) -> None:
-        """Wait for output that left-behind processes may still write. `size` is its size at the last check. Check at
-        most `left` more times, and `quiet` more times if it doesn't grow."""
+    def _wait_for_output(self, execution: LocalExecution, checks_left: int, quiet_left: int, size: int) -> None:
+        """Wait for output that processes left behind may still write. `size` is the output's size at the last check.
+        Check at most `checks_left` more times, or `quiet_left` more times if the output doesn't grow."""
         if execution.output.size > size:
-            quiet = _TRAILING_QUIET
-        if quiet and left:
-            arguments = (execution, left - 1, quiet - 1, execution.output.size)
-            execution.timer = self._loop.call_later(_TRAILING_EVERY, self._wait_for_output, *arguments)
+            quiet_left = _MAX_QUIET_CHECKS
+        if quiet_left and checks_left:
+            arguments = (execution, checks_left - 1, quiet_left - 1, execution.output.size)
+            execution.timer = self._loop.call_later(_TRAILING_INTERVAL_SECONDS, self._wait_for_output, *arguments)
             return
-        if quiet:
-            execution.output.note(_CUT)
+        if quiet_left:
+            execution.output.note(_OUTPUT_CUT_NOTE)
         self._finish(execution)
 
     def _finish(self, execution: LocalExecution) -> None:
         """Close the output and report the result."""
         self._cancel_timer(execution)
-        self._copied.discard(execution)
+        self._with_output_file.discard(execution)
         if execution.stopping is not None:
             self._children = {pid: other for pid, other in self._children.items() if other is not execution}
         if execution.pipe >= 0:
             self._readers.remove(execution.pipe)
-            self._none_discarded.clear()
-            self._discarded.add(execution.pipe)
+            self._discarding_done.clear()
+            self._discarded_pipes.add(execution.pipe)
             self._discard(execution.pipe)
             execution.pipe = -1
         code = execution.exited.code if execution.exited else None
+        # Shells report the end by signal N as exit code 128 + N.
         exit_code = code if code is None or code >= 0 else 128 - code
         if execution.stopping is not None:
             self._listener.finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
         elif code is None:
-            self._listener.finished(execution, State.LOST, None, self._gone)
+            self._listener.finished(execution, State.LOST, None, self._lost_error)
         elif code < 0:
             error = f"ended by signal {-code} ({signal_name(-code)})"
             self._listener.finished(execution, State.FAILED, exit_code, error)
@@ -413,33 +428,33 @@ class Supervisor:
     def _discard(self, pipe: int) -> None:
         """Read and drop what left-behind processes write, at a low rate, so that they never block."""
         try:
-            in_use = bool(os.read(pipe, _DISCARDED))
+            in_use = bool(os.read(pipe, _DISCARD_CHUNK_BYTES))
         except BlockingIOError:
             self._readers.add(pipe, self._discard, pipe)
             return
         self._readers.remove(pipe)
         if in_use:
-            self._loop.call_later(_DISCARD_EVERY, self._discard, pipe)
+            self._loop.call_later(_DISCARD_INTERVAL_SECONDS, self._discard, pipe)
             return
         os.close(pipe)
-        self._discarded.remove(pipe)
-        if not self._discarded:
-            self._none_discarded.set()
+        self._discarded_pipes.remove(pipe)
+        if not self._discarded_pipes:
+            self._discarding_done.set()
 
     def _check_memory_later(self) -> None:
-        if self._limited and not self._checking:
-            self._checking = True
-            self._loop.call_later(_MEMORY_EVERY, self._check_memory)
+        if self._memory_limited and not self._memory_check_scheduled:
+            self._memory_check_scheduled = True
+            self._loop.call_later(_MEMORY_CHECK_INTERVAL_SECONDS, self._check_memory)
 
     def _check_memory(self) -> None:
-        self._checking = False
-        self.attend()  # what has ended by itself is not stopped
-        everyone = process.processes()
-        for execution in list(self._limited):
+        self._memory_check_scheduled = False
+        self.attend()  # so that a process that has just ended isn't reported as killed
+        all_processes = process.processes()
+        for execution in list(self._memory_limited):
             main, limit = execution.main, execution.accepted.memory
             if main is None or execution.exited is not None:
                 continue
-            used = sum(p.rss for p in process.family(everyone, main))
+            used = sum(member.rss for member in process.family(all_processes, main))
             if used > limit:
                 error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
                 self.stop(execution, State.KILLED, error, 0)

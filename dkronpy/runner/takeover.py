@@ -1,4 +1,5 @@
-"""How a new runner takes over from earlier ones."""
+"""Lets a new runner (the process that runs a node's jobs) take over from earlier runners. Each runner has a *slot*, a
+locked directory with its journal. A *dispatch* is the leader's instruction to start one execution."""
 
 from __future__ import annotations
 
@@ -24,25 +25,22 @@ log = logging.getLogger(__name__)
 # ---- Finds the unacknowledged executions in runners' journals.
 
 
-class ReplayedExecution:
-    """The records of one execution. `boot` identifies the boot of the machine in which the runner accepted it."""
+class ReplayedExecution(NamedTuple):
+    """The journal records of one execution, with the kernel's boot id at the time when it was accepted."""
 
-    def __init__(self, accepted: Accepted, boot: str) -> None:
-        self.accepted = accepted
-        self.boot = boot
-        self.later: list[Record] = []
+    accepted: Accepted
+    boot: str
+    later: list[Record]
 
     @property
     def state(self) -> State:
-        """How it has ended; `lost` if no record says so."""
+        """The execution's final state, or `lost` if the journal has none."""
         return next((record.ended.state for record in self.later if isinstance(record, Finished)), State.LOST)
 
 
 def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, ReplayedExecution]:
-    """Return the unacknowledged executions by id, and add the acknowledged ones to `memory`.
-
-    An execution can appear twice, if a runner was killed while it merged two journals.
-    """
+    """Return the executions whose results the leader has not acknowledged, by id, and add the others to `memory`. An
+    execution can appear twice in `records`, if a runner was killed while it merged two journals."""
     executions: dict[str, ReplayedExecution] = {}
     acknowledged: set[str] = set()
     boot = ""
@@ -51,7 +49,7 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
             case Opened():
                 boot = record.boot
             case Accepted():
-                executions.setdefault(record.id, ReplayedExecution(record, boot))
+                executions.setdefault(record.id, ReplayedExecution(record, boot, []))
             case Acked():
                 states = {name: executions[name].state if name in executions else State.LOST for name in record.ids}
                 memory.add(states, record.at)
@@ -65,15 +63,15 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
 
 # ---- How a new runner takes over from earlier ones.
 #
-# Every agent starts its own runner. Runners of earlier agents take no more orders, and finish the executions they have.
+# Every agent starts its own runner. Runners of earlier agents accept no more dispatches, but finish their executions.
 # The new runner takes over the executions of runners that died.
 
-_TIMEOUT: Final = 30.0  # seconds
-_RETRY: Final = 0.02  # seconds
+_TAKEOVER_TIMEOUT_SECONDS: Final = 30.0
+_RETRY_DELAY_SECONDS: Final = 0.02
 
 
 class Takeover(NamedTuple):
-    """What a runner starts with."""
+    """The state with which a new runner begins."""
 
     slot: Slot
     """The runner's own slot."""
@@ -93,28 +91,26 @@ def one_at_a_time(spool: Path) -> Generator[None]:
 
 
 async def take_over(spool: Path) -> Takeover:
-    """Take a slot, and make every other runner take no more orders.
+    """Lock a slot, and make every other runner reject further dispatches. Raises OSError and ValueError.
 
     This guarantees that no execution starts twice, whichever processes are killed and when:
 
-    - One runner starts an execution only once, because the journal holds it first.
+    - One runner starts an execution only once, because it writes the execution to its journal first.
     - This runner rejects what other runners have started, because it has read all their journals, and they are
-      complete. A free slot has no runner, and we hold the slot until we have taken over its journal. The runner of any
-      other slot has confirmed that it takes no more orders. That is final, and its journal holds all earlier ones.
+      complete. A free slot has no runner, and stays locked until its journal is merged. The runner of any other slot
+      has confirmed that it will never accept another dispatch, so its journal holds all that it accepted.
     - No other runner can appear meanwhile. Runners start one at a time, and the next one may start only when this one
-      listens and can be told to take no more orders.
-
-    Raises: OSError, ValueError.
+      listens and can be asked to shut down.
     """
     free: list[Slot] = []
     earlier: dict[Slot, list[Record]] = {}
     for slot in slots(spool):
-        if await _is_free(slot):
+        if await _lock_or_shut_down(slot):
             free.append(slot)
         else:
             earlier[slot] = list(journal.read(slot.journal))
     free = free or [add(spool)]
-    own, records = _join(free)
+    own, records = _merge_journals(free)
     for slot in free[1:]:
         slot.leave()
     return Takeover(free[0], own, records, earlier)
@@ -132,29 +128,27 @@ def keep_spare(spool: Path) -> None:
         log.warning("can't prepare a slot for the next agent's runner: %s", error)
 
 
-async def _is_free(slot: Slot) -> bool:
-    """Take the slot if it is free. Otherwise make its runner take no more orders. Returns whether it was free."""
+async def _lock_or_shut_down(slot: Slot) -> bool:
+    """Lock the slot if it is free, and otherwise ask its runner to shut down. Return whether the slot was locked."""
     try:
-        async with asyncio.timeout(_TIMEOUT):
+        async with asyncio.timeout(_TAKEOVER_TIMEOUT_SECONDS):
             while not slot.take():
                 # These mean that the runner doesn't listen yet, or has just ended.
                 with suppress(ConnectionError, FileNotFoundError, ProcessLookupError):
-                    if await _tell_to_end(slot):
+                    if await _request_shutdown(slot):
                         return False
-                await asyncio.sleep(_RETRY)
+                await asyncio.sleep(_RETRY_DELAY_SECONDS)
             return True
     except TimeoutError:
         raise TimeoutError(f"the runner of {slot.path} neither answers nor ends") from None
 
 
-async def _tell_to_end(slot: Slot) -> bool:
-    """Tell a runner to take no more orders. Returns whether it has confirmed that. A runner without executions ends
-    instead.
+async def _request_shutdown(slot: Slot) -> bool:
+    """Ask a runner to reject further dispatches, and return whether it has confirmed that. An idle runner just exits.
 
-    Runners of the first release only react to TERM, and a second TERM makes them abandon their executions. So we send
-    TERM once, and then an order for an execution that the runner already has. It rejects that in any case, and the
-    reason shows whether the TERM has arrived.
-    """
+    Runners of the first release only react to TERM, and a second TERM makes them abandon their executions. So TERM is
+    sent once, followed by a dispatch for an execution that the runner already has. The runner rejects that in any case,
+    and its reason shows whether the TERM has arrived."""
     runner = await Connection.open(slot)
     try:
         if not runner.pid:
@@ -163,8 +157,8 @@ async def _tell_to_end(slot: Slot) -> bool:
             os.kill(runner.pid, signal.SIGTERM)
             return False
         signalled = False
-        order = Order(*runner.known[0].key, executor="", config={})
-        while (await runner.start([order]))[order.key] != TOLD_TO_END:
+        probe = Order(*runner.known[0].key, executor="", config={})
+        while (await runner.start([probe]))[probe.key] != TOLD_TO_END:
             if not signalled:
                 os.kill(runner.pid, signal.SIGTERM)
                 signalled = True
@@ -173,15 +167,16 @@ async def _tell_to_end(slot: Slot) -> bool:
         runner.close()
 
 
-def _join(free: Sequence[Slot]) -> tuple[Journal, list[Record]]:
+def _merge_journals(free: Sequence[Slot]) -> tuple[Journal, list[Record]]:
     """Merge the journals of the free slots into the first one. Returns that journal and all its records."""
-    own = Journal(free[0].journal)
-    records = list(own.replay())
+    merged = Journal(free[0].journal)
+    records = list(merged.replay())
     for slot in free[1:]:
-        found = list(journal.read(slot.journal)) if slot.journal.exists() else []
-        if found:
-            own.append(found, room=ROOM_FOR_END * len(unacknowledged(found, Memory(0))))
-            own.sync()
+        slot_records = list(journal.read(slot.journal)) if slot.journal.exists() else []
+        if slot_records:
+            merged.append(slot_records, room=ROOM_FOR_END * len(unacknowledged(slot_records, Memory(0))))
+            # The copy must be on the disk before the original is deleted.
+            merged.sync()
             slot.journal.unlink()
-            records += found
-    return own, records
+            records += slot_records
+    return merged, records

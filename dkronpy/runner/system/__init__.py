@@ -1,1 +1,1 @@
-"""What the runner needs from Linux: processes, users, capabilities and mounts."""
+"""Wraps the parts of Linux that are needed to run jobs: processes, users, capabilities and mounts."""

@@ -1,10 +1,9 @@
-"""Functions of Linux that a Python may lack, taken from the C library instead.
+"""Calls Linux functions through the C library, for builds of Python that lack them.
 
-A Python only offers what the machine that built it had. Those of conda-forge and uv are built for very old systems, so
-they lack functions that the machine they run on does have. Both glibc and musl have everything that is used here.
+Python only offers the functions that its build machine had. The builds of conda-forge and uv target very old systems,
+so they lack functions that the running system has. Both glibc and musl have everything that is used here.
 
-`dkron record` loads this module, so it imports little.
-"""
+The command `dkron record` loads this module and must start quickly, so it avoids importing even `typing`."""
 
 from __future__ import annotations
 
@@ -37,7 +36,7 @@ def pidfd_open(pid: int) -> int:
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
-    """Raises OSError."""
+    """Send a signal to the process of a pidfd. Raises OSError."""
     _system_call(_PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
 
 
@@ -78,14 +77,14 @@ def spawn_in_session(
         for kind, *values in actions:
             encoded = (os.fsencode(value) if isinstance(value, str) else value for value in values)
             _spawn_call(f"posix_spawn_file_actions_add{kinds[kind]}", file_actions, *encoded)
-        lists = _strings(argv), _strings([f"{name}={value}" for name, value in env.items()])
+        lists = _to_c_strings(argv), _to_c_strings([f"{name}={value}" for name, value in env.items()])
         _spawn_call("posix_spawn", ctypes.byref(pid), os.fsencode(path), file_actions, attributes, *lists)
     finally:
         _spawn_call("posix_spawn_file_actions_destroy", file_actions)
     return pid.value
 
 
-def _strings(texts: Sequence[str]) -> Any:
+def _to_c_strings(texts: Sequence[str]) -> Any:
     """Return a C array of strings that ends with a null pointer."""
     import ctypes
 
@@ -95,7 +94,7 @@ def _strings(texts: Sequence[str]) -> Any:
     return array
 
 
-def _function(name: str) -> Any:
+def _load_function(name: str) -> Any:
     global _library
     if _library is None:
         import ctypes
@@ -111,7 +110,7 @@ def _call(name: str, *arguments: object) -> int:
     """Call a function that reports its error in errno."""
     import ctypes
 
-    result = _function(name)(*arguments)
+    result = _load_function(name)(*arguments)
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
@@ -119,8 +118,8 @@ def _call(name: str, *arguments: object) -> int:
 
 
 def _spawn_call(name: str, *arguments: object) -> None:
-    """Call a function that returns its error."""
-    if number := _function(name)(*arguments):
+    """Call a function of the posix_spawn family, which returns an error number instead of setting errno."""
+    if number := _load_function(name)(*arguments):
         raise OSError(number, os.strerror(number))
 
 

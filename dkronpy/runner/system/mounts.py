@@ -1,4 +1,4 @@
-"""Tells which paths lead over a network drive, without touching one: it may hang."""
+"""Finds out whether a job's path is on a network drive, without accessing the drive, which may hang."""
 
 from __future__ import annotations
 
@@ -8,21 +8,22 @@ import select
 from collections.abc import Set
 from typing import Final
 
-_LOCAL: Final = re.compile(
+_LOCAL_FILE_SYSTEM_PATTERN: Final = re.compile(
     rb"ext[234]|xfs|btrfs|zfs|bcachefs|f2fs|vfat|overlay|squashfs|erofs|(dev)?tmpfs|ramfs|hugetlbfs|devpts|mqueue|nsfs"
 )
 """The file systems that need no server."""
-_OF_THE_KERNEL: Final = (b"/proc/", b"/sys/")
-_MOST_LINKS: Final = 40
+_KERNEL_MOUNT_PREFIXES: Final = (b"/proc/", b"/sys/")
+_MAX_SYMLINKS: Final = 40
 
 
 class Mounts:
-    """Follows the mounts of this process."""
+    """Keeps the list of network drives up to date as file systems are mounted and unmounted."""
 
     def __init__(self) -> None:
-        """Raises OSError."""
+        """Read the mount table. Raises OSError."""
         self._table = os.open("/proc/self/mounts", os.O_RDONLY | os.O_CLOEXEC)
         self._changes = select.poll()
+        # The kernel signals POLLPRI on this file whenever the mounts change.
         self._changes.register(self._table, select.POLLPRI)
         self._drives = self._read()
 
@@ -36,28 +37,34 @@ class Mounts:
         with open(self._table, "rb", closefd=False) as file:
             file.seek(0)
             mounts = [line.split(b" ")[1:3] for line in file]
+        # The table writes spaces and other special characters as octal escapes.
         return {
-            os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), place))
-            for place, kind in mounts
-            if place != b"/" and not _LOCAL.fullmatch(kind) and not (place + b"/").startswith(_OF_THE_KERNEL)
+            os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda code: bytes([int(code[1], 8)]), mount_point))
+            for mount_point, kind in mounts
+            if mount_point != b"/"
+            and not _LOCAL_FILE_SYSTEM_PATTERN.fullmatch(kind)
+            and not (mount_point + b"/").startswith(_KERNEL_MOUNT_PREFIXES)
         }
 
 
 def leads_to(drives: Set[str], path: str) -> bool:
-    """Whether a path, taken from the root, leads to one of these drives, or through it. Links count."""
-    place, parts, links = "", path.split("/")[::-1], 0
-    while parts and links < _MOST_LINKS:
+    """Return whether resolving an absolute path, with its symbolic links, would access one of these drives."""
+    # `os.path.realpath` would access the drive, so the path is resolved one component at a time.
+    resolved, parts, links = "", path.split("/")[::-1], 0
+    while parts and links < _MAX_SYMLINKS:
         part = parts.pop()
         if part == "..":
-            place = place.rpartition("/")[0]
+            resolved = resolved.rpartition("/")[0]
         elif part not in ("", "."):
-            if (further := f"{place}/{part}") in drives:
+            if (candidate := f"{resolved}/{part}") in drives:
                 return True
             try:
-                target = os.readlink(further)
+                target = os.readlink(candidate)
             except (OSError, ValueError):  # it is no link
-                place = further
+                resolved = candidate
             else:
-                place, links = "" if target.startswith("/") else place, links + 1
+                links += 1
+                if target.startswith("/"):
+                    resolved = ""
                 parts += target.split("/")[::-1]
     return False

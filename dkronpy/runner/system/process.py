@@ -1,4 +1,4 @@
-"""Processes and their descriptors."""
+"""Starts, finds, signals and reaps the Linux processes of jobs, and watches their output pipes, for the runner."""
 
 from __future__ import annotations
 
@@ -24,12 +24,10 @@ from dkronpy.runner.system.rights import as_owner
 
 log = logging.getLogger(__name__)
 
-# ---- Linux processes: start, find, signal and reap them.
-
 MARK: Final = "DKRON_RUN"
 """The environment variable that marks the processes of an execution. Its value identifies the execution."""
 
-_MAYBE_IGNORED: Final = (
+_SIGNALS_TO_RESET: Final = (
     signal.SIGPIPE,
     signal.SIGXFSZ,
     signal.SIGINT,
@@ -39,10 +37,10 @@ _MAYBE_IGNORED: Final = (
 )
 """Signals that a job must not inherit as ignored. Python ignores the first two, and the agent's parent may have ignored
 others."""
-_OUT_OF_REACH: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
-"""What a look into /proc raises if the process has ended, or belongs to a user whom the runner can't become."""
-_TICKS: Final = os.sysconf("SC_CLK_TCK")
-_PAGE: Final = os.sysconf("SC_PAGE_SIZE")
+_INACCESSIBLE_ERRORS: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
+"""The errors from reading /proc if the process has ended, or belongs to a user whom the runner can't become."""
+_TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
+_PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 _PR_SET_CHILD_SUBREAPER: Final = 36
 
 
@@ -70,7 +68,7 @@ class Process(NamedTuple):
 
 
 class MainProcess(NamedTuple):
-    """The process that an execution started, and the range of ticks in which it started."""
+    """The first process of an execution. It started between the clock ticks `earliest` and `latest` after boot."""
 
     pid: int
     earliest: int
@@ -98,36 +96,37 @@ def spawn(
     as_user: Callable[[], None] | None = None,
 ) -> Child:
     """Start a process in its own session, with standard output and error going to one pipe. With an `account`, the
-    process calls `as_user` once it has changed its user. That must take no lock.
+    process calls `as_user` once it has changed its user. It runs after a fork, so it must take no lock.
 
     The process's end of the pipe is open for reading too. So the pipe stays intact while no runner reads it, and
     writing to it never fails.
 
     Raises: OSError, ValueError, subprocess.SubprocessError.
     """
-    earliest = _now()
+    earliest = _ticks_since_boot()
     pipe, spare = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     os.close(spare)
     try:
         end = os.open(f"/proc/self/fd/{pipe}", os.O_RDWR | os.O_CLOEXEC)
         try:
+            # `_spawn` lowers the limit of open files for a moment, so it only works with low descriptors.
             fast = account is None and max(stdin, end) < _inherited_file_limit() // 2
             pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, as_user, path, argv, env, stdin, end)
         finally:
             os.close(end)
-        return Child(MainProcess(pid, earliest, _now()), pipe, os.fstat(pipe).st_ino)
+        return Child(MainProcess(pid, earliest, _ticks_since_boot()), pipe, os.fstat(pipe).st_ino)
     except BaseException:
         os.close(pipe)
         raise
 
 
 def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int) -> int:
-    """The process inherits its limit of open files, so we have that limit for a moment. The descriptors must be well
-    below it, which also leaves some for other threads."""
+    """Start a process with posix_spawn. A child inherits the limit of open files, so the runner lowers its own limit
+    for a moment. The descriptors must be well below that limit, which also leaves some free for other threads."""
     redirections = [(os.POSIX_SPAWN_DUP2, source, target) for source, target in ((stdin, 0), (output, 1), (output, 2))]
     raised = _lower_file_limit()
     try:
-        return libc.spawn_in_session(path, argv, env, redirections, default=_MAYBE_IGNORED)
+        return libc.spawn_in_session(path, argv, env, redirections, default=_SIGNALS_TO_RESET)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, raised)
 
@@ -141,7 +140,8 @@ def _fork(
     stdin: int,
     output: int,
 ) -> int:
-    """Like `_spawn`, which is three times as fast but can't change the user, nor pass on high descriptors."""
+    """Start a process with fork. `_spawn` is three times as fast, but can't change the user or pass high
+    descriptors."""
     if account is not None:
         os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
     popen = subprocess.Popen(
@@ -164,15 +164,15 @@ def _fork(
 
 def _prepare_child(as_user: Callable[[], None] | None) -> None:
     _lower_file_limit()
-    for signum in _MAYBE_IGNORED:
+    for signum in _SIGNALS_TO_RESET:
         signal.signal(signum, signal.SIG_DFL)
     if as_user is not None:
         as_user()
 
 
 def raise_file_limit() -> None:
-    """Allow this process as many open files as it can have. Those that it starts keep the old limit, because programs
-    that use `select` fail with more."""
+    """Raise this process's limit of open files to the maximum. Its children keep the old limit, because programs that
+    use `select` fail with higher descriptors."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     if _inherited_file_limit() != hard:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -184,7 +184,7 @@ def _inherited_file_limit() -> int:
 
 
 def _lower_file_limit() -> tuple[int, int]:
-    """Go back to the inherited limit, and return the limits before."""
+    """Return to the inherited limit of open files, and return the previous soft and hard limits."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(_inherited_file_limit(), hard), hard))
     return soft, hard
@@ -196,8 +196,8 @@ def become_subreaper() -> None:
 
 
 def reap() -> Iterator[tuple[int, int, Usage]]:
-    """Yield every child that has ended, including adopted ones: (pid, exit code or negative signal number, what it and
-    the children for which it waited have used)."""
+    """Yield (pid, exit code or negative signal number, resource usage) for every child that has ended, including
+    adopted orphans. The usage includes the descendants that the child has waited for."""
     while True:
         try:
             pid, status, used = os.wait4(-1, os.WNOHANG)
@@ -209,10 +209,10 @@ def reap() -> Iterator[tuple[int, int, Usage]]:
 
 
 def find(pid: int) -> Process | None:
-    """Return the process with this pid, or None. /proc may be mounted so that it hides those of other users."""
+    """Return the process with this pid, or None. /proc may be mounted so that it hides other users' processes."""
     try:
         file = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
-    except _OUT_OF_REACH:
+    except _INACCESSIBLE_ERRORS:
         return None
     try:
         text = os.read(file, 4096)
@@ -220,6 +220,7 @@ def find(pid: int) -> Process | None:
         return None
     finally:
         os.close(file)
+    # The command's name, in parentheses, may itself contain spaces and parentheses. See proc(5) for the fields.
     fields = text[text.rindex(b")") + 2 :].split()
     return Process(
         pid=pid,
@@ -227,38 +228,37 @@ def find(pid: int) -> Process | None:
         group=int(fields[2]),
         session=int(fields[3]),
         ticks=int(fields[19]),
-        rss=int(fields[21]) * _PAGE,
+        rss=int(fields[21]) * _PAGE_BYTES,
         alive=fields[0] not in {b"Z", b"X"},
         stopped=fields[0] == b"T",
     )
 
 
 def processes() -> list[Process]:
-    """Return all processes."""
     candidates = (find(int(name)) for name in os.listdir("/proc") if name.isdigit())
     return [process for process in candidates if process is not None]
 
 
-def family(everyone: Sequence[Process], main: MainProcess, mark: str = "") -> list[Process]:
+def family(all_processes: Sequence[Process], main: MainProcess, mark: str = "") -> list[Process]:
     """Return the processes of the execution that started with `main`: those in its process group or session or marked
     with `mark`, and all their descendants. The main process comes first.
     """
     # The kernel doesn't reuse the number of a group or session that has members. So if another process has this pid,
     # the group and the session are gone.
-    number = main.pid
-    reused = any(process.pid == number and not main.is_(process) for process in everyone)
-    marked = f"{MARK}={mark}".encode() if mark else b""
+    main_pid = main.pid
+    reused = any(process.pid == main_pid and not main.is_(process) for process in all_processes)
+    variable = f"{MARK}={mark}".encode() if mark else b""
     members: dict[int, Process] = {}
-    fresh = [
+    frontier = [
         process
-        for process in everyone
-        if (not reused and number in (process.pid, process.group, process.session))
-        or (marked and _has_variable(process.pid, marked))
+        for process in all_processes
+        if (not reused and main_pid in (process.pid, process.group, process.session))
+        or (variable and _has_variable(process.pid, variable))
     ]
-    while fresh:
-        members |= {process.pid: process for process in fresh}
-        fresh = [process for process in everyone if process.parent in members and process.pid not in members]
-    return sorted(members.values(), key=lambda process: process.pid != number)
+    while frontier:
+        members |= {process.pid: process for process in frontier}
+        frontier = [process for process in all_processes if process.parent in members and process.pid not in members]
+    return sorted(members.values(), key=lambda process: process.pid != main_pid)
 
 
 def find_main_process(mark: str) -> MainProcess | None:
@@ -271,19 +271,18 @@ def find_main_process(mark: str) -> MainProcess | None:
 
 
 def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
-    """Send a signal to every live process of an execution (see `family`): first to the main process's group, then to
-    the others one by one. Wakes those that are stopped, so that they can act on it. Returns their pids.
-    """
+    """Send a signal to every live process of an execution, and return their pids. The main process's group comes first,
+    then the others one by one. Stopped processes are resumed, so that they can handle the signal."""
     members = family(processes(), main, mark)
-    led = bool(members) and main.is_(members[0])
-    if led:
-        _signal(os.killpg, main.pid, signum)
+    main_exists = bool(members) and main.is_(members[0])
+    if main_exists:
+        _send_signal(os.killpg, main.pid, signum)
     alive = [process for process in members if process.alive and process.pid != os.getpid()]
     for process in alive:
-        if not (led and process.group == main.pid):
-            _signal(os.kill, process.pid, signum)
+        if not (main_exists and process.group == main.pid):
+            _send_signal(os.kill, process.pid, signum)
         if process.stopped:
-            _signal(os.kill, process.pid, signal.SIGCONT)
+            _send_signal(os.kill, process.pid, signal.SIGCONT)
     return [process.pid for process in alive]
 
 
@@ -300,20 +299,20 @@ def kill_family(main: MainProcess, mark: str) -> list[int]:
 
 def reopen_pipe(members: Sequence[Process], inode: int) -> int:
     """Open the pipe with this inode for reading, through a process that has it open. Returns -1 if there is none."""
-    wanted = f"pipe:[{inode}]"
+    link_target = f"pipe:[{inode}]"
     for process in members:
         directory = Path(f"/proc/{process.pid}/fd")
-        with suppress(*_OUT_OF_REACH), as_owner(str(directory.parent)):
+        with suppress(*_INACCESSIBLE_ERRORS), as_owner(str(directory.parent)):
             for name in sorted(os.listdir(directory), key=int):
                 with suppress(FileNotFoundError):  # it has just closed this descriptor
-                    if os.readlink(directory / name) == wanted:
+                    if os.readlink(directory / name) == link_target:
                         return os.open(directory / name, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     return -1
 
 
 def output_pipe(pid: int) -> int | None:
-    """Return the inode of a process's standard output; None if it has closed that, or is out of reach."""
-    with suppress(*_OUT_OF_REACH), as_owner(f"/proc/{pid}"):
+    """Return the inode of a process's standard output, or None if that is closed or inaccessible."""
+    with suppress(*_INACCESSIBLE_ERRORS), as_owner(f"/proc/{pid}"):
         return os.stat(f"/proc/{pid}/fd/1").st_ino
     return None
 
@@ -323,34 +322,35 @@ def boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
 
 
-def _now() -> int:
+def _ticks_since_boot() -> int:
     """Return the time since boot in ticks, the unit of start times in /proc."""
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) * _TICKS // 10**9
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) * _TICKS_PER_SECOND // 10**9
 
 
 def find_variable(members: Sequence[Process], name: str) -> str | None:
-    """Return the value that the first of these processes with this environment variable started with."""
-    start = f"{name}=".encode()
-    variables = (variable for member in members for variable in _environment(member.pid))
-    return next(
-        (found.removeprefix(start).decode(errors="replace") for found in variables if found.startswith(start)), None
-    )
+    """Return the value of an environment variable in the first of these processes that started with it."""
+    prefix = f"{name}=".encode()
+    for member in members:
+        for variable in _read_environment(member.pid):
+            if variable.startswith(prefix):
+                return variable.removeprefix(prefix).decode(errors="replace")
+    return None
 
 
 def _has_variable(pid: int, variable: bytes) -> bool:
-    return variable in _environment(pid)
+    return variable in _read_environment(pid)
 
 
-def _environment(pid: int) -> list[bytes]:
-    """Return the variables with which a process started; none if it is out of reach."""
+def _read_environment(pid: int) -> list[bytes]:
+    """Return the variables with which a process started; none if the process is inaccessible."""
     try:
         with as_owner(f"/proc/{pid}"), open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
             return file.read().split(b"\0")
-    except _OUT_OF_REACH:
+    except _INACCESSIBLE_ERRORS:
         return []
 
 
-def _signal(send: Callable[[int, int], None], number: int, signum: signal.Signals) -> None:
+def _send_signal(send: Callable[[int, int], None], number: int, signum: signal.Signals) -> None:
     try:
         send(number, signum)
     except ProcessLookupError:
@@ -365,12 +365,12 @@ Arguments = TypeVarTuple("Arguments")
 
 
 class Readers:
-    """What to call when a descriptor becomes readable or its other end is closed."""
+    """Calls a callback when its descriptor becomes readable, or the other end is closed."""
 
     def __init__(self) -> None:
         self._callbacks: dict[int, Callable[[], None]] = {}
         self._epoll = select.epoll()
-        asyncio.get_running_loop().add_reader(self._epoll, self._call)
+        asyncio.get_running_loop().add_reader(self._epoll, self._run_callbacks)
 
     def add(self, descriptor: int, callback: Callable[[*Arguments], None], *arguments: *Arguments) -> None:
         """Watch a descriptor, until `remove`. If it is watched already, only the callback changes."""
@@ -383,7 +383,7 @@ class Readers:
         if self._callbacks.pop(descriptor, None) is not None:
             self._epoll.unregister(descriptor)
 
-    def _call(self) -> None:
+    def _run_callbacks(self) -> None:
         for descriptor, _ in self._epoll.poll(0):
             if (callback := self._callbacks.get(descriptor)) is not None:  # another callback may have removed it
                 callback()

@@ -1,6 +1,7 @@
-"""The capabilities with which a node runs jobs as other users without being root, see capabilities(7).
+"""Manages the Linux capabilities with which a node runs jobs as other users without being root, see capabilities(7).
+The agent passes them only to the runner, the process that starts the jobs.
 
-They belong to a thread, and a new thread starts with those of its creator."""
+Capabilities belong to a thread, and a new thread inherits them from its creator."""
 
 from __future__ import annotations
 
@@ -10,35 +11,37 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Final
 
-_CHOWN, _KILL, _SETGID, _SETUID = 1 << 0, 1 << 5, 1 << 6, 1 << 7
-_VERSION: Final = 0x20080522  # two times 32 bits of: effective, permitted, inheritable
-_PR_CAP_AMBIENT, _RAISE = 47, 2
+_CAP_CHOWN, _CAP_KILL, _CAP_SETGID, _CAP_SETUID = 1 << 0, 1 << 5, 1 << 6, 1 << 7
+_CAPABILITY_VERSION_3: Final = 0x20080522  # has two 32-bit halves of the effective, permitted and inheritable sets
+_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 47, 2
 _libc: Final = ctypes.CDLL(None, use_errno=True)
 
 
 def may_change_users() -> bool:
     """Whether this process can start jobs as other users. Unless it is root, it must also be able to end them."""
-    needed = _SETUID | _SETGID | (_KILL | _CHOWN if os.geteuid() else 0)
-    return _permitted() & needed == needed
+    needed = _CAP_SETUID | _CAP_SETGID | (_CAP_KILL | _CAP_CHOWN if os.geteuid() else 0)
+    return _get_permitted() & needed == needed
 
 
 def withhold() -> None:
-    """Keep the capabilities from the programs that this thread and its future threads start. Raises OSError."""
-    if _permitted():
-        _set(inheritable=0)
+    """Prevent programs that this thread and its future threads start from inheriting capabilities. Raises OSError."""
+    if _get_permitted():
+        _set_capabilities(inheritable=0)
 
 
 @contextmanager
 def passed_on() -> Generator[None]:
     """Give the capabilities to the programs that this block starts. Root's programs get them anyway. Raises OSError."""
-    if not os.geteuid() or not (permitted := _permitted()):
+    if not os.geteuid() or not (permitted := _get_permitted()):
         yield
         return
-    _set(inheritable=permitted)
+    _set_capabilities(inheritable=permitted)
     try:
         for number in range(permitted.bit_length()):
             if permitted >> number & 1:
-                _check(_libc.prctl(_PR_CAP_AMBIENT, *map(ctypes.c_ulong, (_RAISE, number, 0, 0))))
+                _raise_on_error(
+                    _libc.prctl(_PR_CAP_AMBIENT, *map(ctypes.c_ulong, (_PR_CAP_AMBIENT_RAISE, number, 0, 0)))
+                )
         yield
     finally:
         withhold()
@@ -46,18 +49,18 @@ def passed_on() -> Generator[None]:
 
 @contextmanager
 def as_owner(file: str | int) -> Generator[None]:
-    """Let this thread use files as the owner of this one, if it needs that and may. So the runner needs no right to
-    read everybody's files and processes. Raises OSError."""
+    """Let this thread access files as the owner of `file`, so that the runner needs no right to read everybody's files
+    and processes. Do nothing if the process is root, or can't change users. Raises OSError."""
     if not os.geteuid() or not may_change_users():
         yield
         return
-    about = os.stat(file)
-    _use_files_as(about.st_uid, about.st_gid)
+    status = os.stat(file)
+    _use_files_as(status.st_uid, status.st_gid)
     try:
         yield
     finally:
         _use_files_as(os.geteuid(), os.getegid())
-        withhold()  # also brings back CAP_CHOWN, which the kernel turns off after a turn as root
+        withhold()  # also restores CAP_CHOWN, which the kernel clears when the fsuid changes from 0
 
 
 def _use_files_as(uid: int, gid: int) -> None:
@@ -65,24 +68,25 @@ def _use_files_as(uid: int, gid: int) -> None:
     _libc.setfsuid(ctypes.c_uint32(uid))
 
 
-def _permitted() -> int:
+def _get_permitted() -> int:
     sets = (ctypes.c_uint32 * 6)()
-    _check(_libc.capget(_this_thread(), sets))
+    _raise_on_error(_libc.capget(_make_header(), sets))
     return sets[1] | sets[4] << 32
 
 
-def _set(*, inheritable: int) -> None:
+def _set_capabilities(*, inheritable: int) -> None:
     """Make all permitted capabilities effective. The kernel removes the ambient ones that are not `inheritable`."""
-    masks = (permitted := _permitted(), permitted, inheritable)
+    permitted = _get_permitted()
+    masks = (permitted, permitted, inheritable)
     halves = (mask >> shift & 0xFFFFFFFF for shift in (0, 32) for mask in masks)
-    _check(_libc.capset(_this_thread(), (ctypes.c_uint32 * 6)(*halves)))
+    _raise_on_error(_libc.capset(_make_header(), (ctypes.c_uint32 * 6)(*halves)))
 
 
-def _this_thread() -> ctypes.Array[ctypes.c_uint32]:
-    return (ctypes.c_uint32 * 2)(_VERSION, 0)
+def _make_header() -> ctypes.Array[ctypes.c_uint32]:
+    return (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION_3, 0)
 
 
-def _check(result: int) -> None:
+def _raise_on_error(result: int) -> None:
     if result:
         number = ctypes.get_errno()
         raise OSError(number, f"capabilities: {os.strerror(number)}")

@@ -1,4 +1,4 @@
-"""Looks up the user of a run. The user database may be a directory service, which may hang."""
+"""Looks up the Unix user that a job runs as. It uses threads, because a directory service such as LDAP may hang."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dkronpy.runner.system.process import Account
 from dkronpy.runner.system.rights import may_change_users
 from dkronpy.util.threads import Threads
 
-_USERS: Final = Threads("the user database", 100)
+_LOOKUP_THREADS: Final = Threads("the user database", 100)
 _libc: Final = ctypes.CDLL(None)
 
 
@@ -30,7 +30,7 @@ class Login(NamedTuple):
 
 
 def needs_login(config: ShellConfig) -> bool:
-    """Whether a command can only start after `log_in`."""
+    """Whether a command can only start after `look_up_user`."""
     return bool(config.user or config.clean_env)
 
 
@@ -38,7 +38,11 @@ async def log_in(config: ShellConfig) -> Login:
     """Look up the user of a command, for at most the job's timeout. Raises NotStartedError."""
     try:
         async with asyncio.timeout(config.timeout / SECOND or None):
-            return await (_USERS.ask(_other, config.user, config.group) if config.user else _USERS.ask(_own))
+            return await (
+                _LOOKUP_THREADS.ask(_look_up_su, config.user, config.group)
+                if config.user
+                else _LOOKUP_THREADS.ask(_look_up_self)
+            )
     except TimeoutError:
         limit = format_duration(config.timeout)
         raise NotStartedError(f"the user database of this node did not answer within {limit}") from None
@@ -46,23 +50,25 @@ async def log_in(config: ShellConfig) -> Login:
         raise NotStartedError(f"can't look up the user: {error.strerror}") from error
 
 
-def _own() -> Login:
-    """Return the variables that dsari gives to jobs."""
+def _look_up_self() -> Login:
+    """Return HOME and LOGNAME of the current user, for a job that starts with an empty environment (`clean_env`)."""
     try:
-        home, name = (entry := pwd.getpwuid(os.geteuid())).pw_dir, entry.pw_name
+        entry = pwd.getpwuid(os.geteuid())
     except KeyError:  # a container's user may have no entry
-        home, name = "/", str(os.geteuid())
-    return Login(None, {"HOME": home, "LOGNAME": name})
+        return Login(None, {"HOME": "/", "LOGNAME": str(os.geteuid())})
+    return Login(None, {"HOME": entry.pw_dir, "LOGNAME": entry.pw_name})
 
 
-def _other(user: str, group: str) -> Login:
-    """Return the login for `su`. Raises NotStartedError."""
+def _look_up_su(user: str, group: str) -> Login:
+    """Look up the user and group in a job's option `su`. Raises NotStartedError."""
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
     except (KeyError, OverflowError):
         raise NotStartedError(f"su: there is no user {user!r} on this node") from None
+    gid = entry.pw_gid
     try:
-        gid = entry.pw_gid if not group else int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid
+        if group:
+            gid = int(group) if group.isdecimal() else grp.getgrnam(group).gr_gid
     except KeyError:
         raise NotStartedError(f"su: there is no group {group!r} on this node") from None
     variables = {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
@@ -77,11 +83,12 @@ def _other(user: str, group: str) -> Login:
 
 
 def groups_of(user: str, gid: int) -> list[int]:
-    """Do what `os.getgrouplist` does. That would keep all other threads from running while it waits."""
+    """Return a user's groups. `os.getgrouplist` would hold the interpreter's lock while it waits, and block all
+    threads."""
     count = ctypes.c_int(64)
     while True:
         groups = (ctypes.c_uint32 * count.value)()
         if _libc.getgrouplist(os.fsencode(user), ctypes.c_uint32(gid), groups, ctypes.byref(count)) >= 0:
             return groups[: count.value]
-        if count.value <= len(groups):  # otherwise it says how many there are
+        if count.value <= len(groups):  # a larger count is the size that the array needs
             raise OSError(errno.EIO, f"the groups of {user} can't be read")

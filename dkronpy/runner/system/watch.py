@@ -1,4 +1,4 @@
-"""Follows a process that need not be a child of this one."""
+"""Waits for the end of a process that need not be a child, such as a job that an earlier runner started."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.runner.system import libc
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
 _POLL_INTERVAL_SECONDS: Final = 0.1
 _PIDFD_GET_INFO: Final = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes): linux/pidfd.h
 _PIDFD_INFO_EXIT: Final = 1 << 3
-_PIDFD_INFO_CODE: Final = 60  # offset of the wait status in struct pidfd_info
+_PIDFD_STATUS_OFFSET: Final = 60  # offset of the wait status in struct pidfd_info
 _STAT_THREADS, _STAT_EXIT_CODE = 17, 49  # fields of /proc/PID/stat, counted from the one after the name
 
 
@@ -51,7 +52,7 @@ class ProcessWatch:
             callback()
 
         def poll() -> None:
-            if self._runs():
+            if self._is_running():
                 self._timer = self._loop.call_later(_POLL_INTERVAL_SECONDS, poll)
             else:
                 callback()
@@ -66,13 +67,14 @@ class ProcessWatch:
         with suppress(ProcessLookupError):
             if self._is_pidfd:
                 libc.pidfd_send_signal(self._fd, number)
-            elif self._runs():
+            elif self._is_running():
                 os.kill(self.pid, number)
 
     async def exit_code(self, within: float) -> int | None:
         """Return the exit code or the negative signal number, once the process has ended and its parent has reaped it.
         Returns None if that takes more than `within` seconds, or if the kernel can't tell (before Linux 6.15)."""
-        deadline, pause = self._loop.time() + within, 0.001
+        deadline = self._loop.time() + within
+        backoff = Backoff(0.001, _POLL_INTERVAL_SECONDS)
         while True:
             info = bytearray(64)
             struct.pack_into("=Q", info, 0, _PIDFD_INFO_EXIT)
@@ -80,18 +82,17 @@ class ProcessWatch:
                 with suppress(ProcessLookupError):  # it is just being reaped
                     fcntl.ioctl(self._fd, _PIDFD_GET_INFO, info)
                     if struct.unpack_from("=Q", info)[0] & _PIDFD_INFO_EXIT:
-                        return os.waitstatus_to_exitcode(struct.unpack_from("=i", info, _PIDFD_INFO_CODE)[0])
+                        return os.waitstatus_to_exitcode(struct.unpack_from("=i", info, _PIDFD_STATUS_OFFSET)[0])
             except OSError as error:
                 log.debug("the kernel can't report how process %d ended: %s", self.pid, error)
                 return None
             if self._loop.time() >= deadline:
                 return None
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, _POLL_INTERVAL_SECONDS)
+            await asyncio.sleep(backoff.next_delay())
 
     def failure_code(self) -> int | None:
-        """Return what `exit_code` would, on any kernel, as long as the process has ended and is not reaped. /proc shows
-        0 to those who may not know, so that counts as unknown."""
+        """Return the exit code or negative signal number of a zombie, on any kernel. /proc shows 0 to a reader without
+        permission, so 0 is returned as None, for unknown."""
         try:
             status = int(Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b")")[2].split()[_STAT_EXIT_CODE])
             return os.waitstatus_to_exitcode(status) or None
@@ -105,7 +106,7 @@ class ProcessWatch:
             self._loop.remove_reader(self._fd)
         os.close(self._fd)
 
-    def _runs(self) -> bool:
+    def _is_running(self) -> bool:
         try:
             fields = os.pread(self._fd, 4096, 0).rpartition(b")")[2].split()
         except ProcessLookupError:

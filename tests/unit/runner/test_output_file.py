@@ -56,7 +56,7 @@ def test_it_is_limited(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch)
         for _ in range(3):
             output.append(b"12345678")
         output.close()
-    assert file.read_bytes() == b"1234567812" + directories._LONGER
+    assert file.read_bytes() == b"1234567812" + directories._TRUNCATED_NOTE
 
 
 def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
@@ -72,7 +72,7 @@ def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypat
     monkeypatch.setattr(os, "pwrite", write)
     output.append(b" and later")
     assert (output.size, output.cut, output.head) == (17, "", b"earlier and later")
-    assert file.read_bytes() == directories._REMOVED
+    assert file.read_bytes() == directories._EMPTIED_NOTE
     output.close()
 
 
@@ -88,7 +88,7 @@ def test_it_gives_way_when_it_can_not_be_written(spool: Path, file: Path, monkey
     monkeypatch.setattr(os, "write", full)
     for text in (b"some", b"more", b"last"):
         output.append(text)
-    assert (output.head, file.read_bytes()) == (b"somemorelast", directories._REMOVED)
+    assert (output.head, file.read_bytes()) == (b"somemorelast", directories._EMPTIED_NOTE)
     output.close()
 
 

@@ -45,7 +45,7 @@ async def events_of(numbers: range, start: Callable[[], None]) -> list[int | str
 
 
 async def test_starts_all_before_it_attends_to_ended_processes(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(local_execution, "_TURN", 60.0)
+    monkeypatch.setattr(local_execution, "_START_BATCH_SECONDS", 60.0)
     events = await events_of(range(5), lambda: signal.raise_signal(signal.SIGCHLD))
     assert events[:6] == [0, 1, 2, 3, 4, "attend"]
 
@@ -57,6 +57,6 @@ async def test_a_long_queue_does_not_hold_up_the_others_for_long():
 
 
 async def test_it_is_noted_soon_when_a_process_has_ended(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(local_execution, "_ONLY_START", 60.0)
+    monkeypatch.setattr(local_execution, "_MAX_POLL_DELAY_SECONDS", 60.0)
     events = await events_of(range(5), lambda: time.sleep(0.005))
     assert events[:10] == [0, "reap", 1, "reap", 2, "reap", 3, "reap", 4, "attend"]
