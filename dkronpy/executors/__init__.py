@@ -1,4 +1,4 @@
-"""Executors: what jobs can run, apart from commands and HTTP requests.
+"""An executor runs one kind of job, such as a container or an SQL statement, in a process of its own.
 
 To write one, subclass `Executor` and name the class in an entry point of the group `dkronpy.executors`."""
 

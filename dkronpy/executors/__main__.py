@@ -1,6 +1,7 @@
-"""`python -m dkronpy.executors`: run one execution. Standard input has the order; the exit code is the run's.
+"""`python -m dkronpy.executors` runs one execution of a job, and exits with its exit code. The node's runner process
+starts it, with the *dispatch* (the job's executor, options and variables) on standard input.
 
-TERM ends the run within its grace, INT at once. The runner sends KILL if that takes too long."""
+TERM stops the execution within its grace period, and INT at once. The runner sends KILL if that takes too long."""
 
 from __future__ import annotations
 
@@ -28,44 +29,46 @@ ENDED = 128 + signal.SIGTERM
 
 
 def main() -> int:
-    order = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Order)
+    dispatch = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Order)
     os.chdir("/")
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     try:
-        return asyncio.run(_run(_prepared(order)))
+        return asyncio.run(_run(_create_executor(dispatch)))
     except (Failed, BrokenError) as error:
         sys.stdout.write(f"dkron: {error}\n")
         return error.exit_code if isinstance(error, Failed) else NOT_FOUND
 
 
-def _prepared(order: Order) -> AnyExecutor:
-    """Return the executor for an order. Raises BrokenError, Failed."""
-    executor = find(order.executor)
-    options, problems = read(order.executor, executor, order.config)
+def _create_executor(dispatch: Order) -> AnyExecutor:
+    """Create the executor for a dispatch, with the secrets filled into its options. Raises BrokenError and Failed."""
+    executor = find(dispatch.executor)
+    options, problems = read(dispatch.executor, executor, dispatch.config)
     if options is None:
         raise Failed("; ".join(f"{field}: {message}" for field, message in problems))
-    if order.secrets:
-        values = {name: _with_secrets(value, order.secrets) for name, value in msgspec.structs.asdict(options).items()}
+    if dispatch.secrets:
+        values = {
+            name: _fill_in_secrets(value, dispatch.secrets) for name, value in msgspec.structs.asdict(options).items()
+        }
         try:
             options = msgspec.structs.replace(options, **values)
         except ValueError as error:
             raise Failed(str(error)) from error
-    overrides = {name: filled(text, order.secrets) for name, text in order.overrides.items()}
-    own = cast("dict[str, str]", getattr(options, "env", {}))
-    env = {**order.env, "START_TIME": epoch_text(time.time_ns()), **own, **overrides}
-    run_id = execution_id(order.group, order.attempt, order.node)
-    return executor(options, Context(order.job, run_id, order.node, env, overrides))
+    overrides = {name: filled(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
+    job_env = cast("dict[str, str]", getattr(options, "env", {}))
+    env = {**dispatch.env, "START_TIME": epoch_text(time.time_ns()), **job_env, **overrides}
+    run_id = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
+    return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides))
 
 
-def _with_secrets(value: object, secrets: Mapping[str, str]) -> object:
-    """Return an option with the secrets that its texts name."""
+def _fill_in_secrets(value: object, secrets: Mapping[str, str]) -> object:
+    """Return an option's value with each reference to a secret replaced by the secret."""
     match value:
         case str():
             return filled(value, secrets)
         case tuple():
-            return tuple(_with_secrets(item, secrets) for item in cast("tuple[object, ...]", value))
+            return tuple(_fill_in_secrets(item, secrets) for item in cast("tuple[object, ...]", value))
         case dict():
-            return {name: _with_secrets(item, secrets) for name, item in cast("dict[str, object]", value).items()}
+            return {name: _fill_in_secrets(item, secrets) for name, item in cast("dict[str, object]", value).items()}
         case _:
             return value
 
@@ -73,13 +76,13 @@ def _with_secrets(value: object, secrets: Mapping[str, str]) -> object:
 async def _run(executor: AnyExecutor) -> int:
     loop = asyncio.get_running_loop()
     task = executor.task = loop.create_task(executor.run(), name="run")
-    ending: set[asyncio.Task[None]] = set()
+    stoppers: set[asyncio.Task[None]] = set()  # the event loop only keeps weak references to tasks
 
     def end(grace: float) -> None:
-        ending.add(stopper := loop.create_task(executor.end(grace), name="end"))
-        stopper.add_done_callback(ended)
+        stoppers.add(stopper := loop.create_task(executor.end(grace), name="end"))
+        stopper.add_done_callback(on_stopper_done)
 
-    def ended(stopper: asyncio.Task[None]) -> None:
+    def on_stopper_done(stopper: asyncio.Task[None]) -> None:
         if not stopper.cancelled() and (error := stopper.exception()) is not None:
             loop.call_exception_handler({"message": "the run can't be ended properly", "exception": error})
             task.cancel()

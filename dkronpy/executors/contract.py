@@ -1,4 +1,4 @@
-"""What an executor is."""
+"""Defines the base class of executors, the plug-ins that run one kind of job, such as containers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ O = TypeVar("O", bound=ExecutorOptions)  # noqa: E741
 
 
 class Context(NamedTuple):
-    """What a run is."""
+    """Identifies the execution that an executor runs, and holds its environment variables."""
 
     job: str
     run_id: str
@@ -36,12 +36,12 @@ class Context(NamedTuple):
     """The variables that a command would get: from the servers, the job's schedule, its option `env` if it has that,
     and the trigger."""
     overrides: Mapping[str, str] = {}
-    """Those of them that come with the trigger."""
+    """The variables in `env` that were given when the run was triggered."""
 
 
 def missing_package(module: str, extra: str) -> str:
-    """Return how to install a library if this node lacks it; "" if it is there. For `Executor.missing`."""
-    with suppress(ModuleNotFoundError):  # for the parents of `module`
+    """Return how to install a library if this node lacks it, or else "". Use it in `Executor.missing`."""
+    with suppress(ModuleNotFoundError):  # find_spec raises it if a parent package is missing
         if find_spec(module):
             return ""
     return f"it needs a library: pip install 'dkronpy[{extra}]'"
@@ -66,8 +66,7 @@ class Executor(Plugin[O]):
         """Do the work. Return the exit code; None means success. Raise Failed if it can't be done."""
 
     async def end(self, grace: float) -> None:
-        """Make `run` end within `grace` seconds, with 0 at once. It may be called again with a shorter grace.
-
+        """Make `run` end within `grace` seconds, or at once if that is 0. This may be called again with a shorter time.
         By default, `run` is cancelled."""
         if self.task is not None:
             self.task.cancel()

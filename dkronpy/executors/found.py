@@ -1,4 +1,4 @@
-"""The executors of this installation: dkronpy's own, and those of other packages."""
+"""Finds the executors, the plug-ins that run kinds of jobs: the built-in executors, and those of installed packages."""
 
 from __future__ import annotations
 
@@ -31,11 +31,9 @@ _OWN: Final[dict[str, str]] = {
     "sql": "dkronpy.executors.sql.executor:Sql",
     "ssh": "dkronpy.executors.ssh.executor:Ssh",
 }
-"""dkronpy's own executors: the class of each, as MODULE:CLASS."""
 
-_NAME: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
-_LONGEST: Final = 100_000
-"""Bytes of a description in JSON."""
+_NAME_PATTERN: Final = re.compile(r"[\w.-]{1,64}", re.ASCII)
+_MAX_DESCRIPTION_BYTES: Final = 100_000
 
 AnyExecutor = Executor[Any]
 
@@ -58,26 +56,28 @@ class Installed(NamedTuple):
 
 
 def installed() -> dict[str, Installed]:
-    """Return the executors that can be imported, by name, and make them known. Log which can't."""
+    """Return the executors that can be imported, by name, and register them for validating jobs. Log the others."""
     usable: dict[str, Installed] = {}
-    for name, entry in _entries().items():
+    for name, entry in _find_entry_points().items():
         try:
             executor = load(entry, Executor)
             description = describe(name, executor, package(entry))
-            _check(description)
+            _validate_description(description)
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a package
             report(f"executor {name} can't be used: {error}")
         else:
-            executors.learn(description, partial(_problems, name, executor))
-            usable[name] = Installed(description, _missing(executor))
+            executors.learn(description, partial(_validate_options, name, executor))
+            usable[name] = Installed(description, _find_missing_requirement(executor))
     return usable
 
 
-def _check(description: Description) -> None:
-    if not _NAME.fullmatch(description.name) or description.name in (*executors.BUILT_IN, executors.EXTERNAL):
+def _validate_description(description: Description) -> None:
+    if not _NAME_PATTERN.fullmatch(description.name) or description.name in (*executors.BUILT_IN, executors.EXTERNAL):
         raise BrokenError("its name must have letters, digits, dots, _ and - only, and must not be dkronpy's own")
-    if (size := len(msgspec.json.encode(description))) > _LONGEST:
-        raise BrokenError(f"its description has {size} bytes, but at most {_LONGEST} fit into every store")
+    if (size := len(msgspec.json.encode(description))) > _MAX_DESCRIPTION_BYTES:
+        raise BrokenError(
+            f"its description has {size} bytes, but at most {_MAX_DESCRIPTION_BYTES} fit into every store"
+        )
 
 
 def documented() -> list[Description]:
@@ -86,7 +86,7 @@ def documented() -> list[Description]:
     return [executors.known()[name] for name in sorted({*executors.BUILT_IN, *_OWN})]
 
 
-def _missing(executor: type[AnyExecutor]) -> str:
+def _find_missing_requirement(executor: type[AnyExecutor]) -> str:
     try:
         return executor.missing()
     except Exception as error:  # noqa: BLE001 -- whatever a package's code raises
@@ -96,15 +96,15 @@ def _missing(executor: type[AnyExecutor]) -> str:
 def read(
     name: str, executor: type[AnyExecutor], config: Mapping[str, str]
 ) -> tuple[ExecutorOptions | None, executors.Problems]:
-    """Return a job's options for an executor; None if there are problems, as (field, message that names the fix)."""
+    """Parse a job's options. Return (the options, []), or (None, a list of (field, message that names the fix))."""
     return read_options(name, executor, "executor_config", with_script(name, config))
 
 
-def _problems(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> executors.Problems:
+def _validate_options(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> executors.Problems:
     return read(name, executor, config)[1]
 
 
-def _entries() -> Mapping[str, EntryPoint]:
+def _find_entry_points() -> Mapping[str, EntryPoint]:
     from importlib.metadata import EntryPoint
 
     return offered(EXECUTORS, [EntryPoint(name, value, EXECUTORS) for name, value in _OWN.items()])

@@ -18,6 +18,7 @@ from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.plugins.options import Duration, Secret
 from dkronpy.runner.http_progress import unconnected
+from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.proxies import by_proxy
 from dkronpy.util.tls.outgoing import https_context
 
@@ -26,11 +27,11 @@ if TYPE_CHECKING:
 
 # ---- Signs in to Google Cloud, and reads its errors.
 
-_TIMEOUT: Final = 10  # seconds
+_TOKEN_TIMEOUT_SECONDS: Final = 10
 
 
 class Credentials:
-    """Gets a token from Google. If it is refused, the run fails at once: the library would try again for a minute."""
+    """Gets a token from Google, and fails at once on a refusal. The library's own class would retry for a minute."""
 
     def __init__(self, key: str, session: aiohttp.ClientSession) -> None:
         self._key = key
@@ -44,58 +45,59 @@ class Credentials:
         from jwt import PyJWTError
 
         try:
-            key = self._key or _key_of_node()
+            key = self._key or _read_node_key()
             token = Token(io.StringIO(key) if key else None, self._session, SCOPES)
         except (OSError, ValueError, KeyError) as error:
             raise Failed(f"the credentials can't be used: {error}") from None
         try:
-            return (await token.refresh(timeout=_TIMEOUT)).value
+            return (await token.refresh(timeout=_TOKEN_TIMEOUT_SECONDS)).value
         except (aiohttp.ClientError, OSError) as error:
             if token.token_type is Type.GCE_METADATA:
                 fix = "set GOOGLE_APPLICATION_CREDENTIALS for its agent, or write the option credentials"
                 raise Failed(f"this node has no credentials for Google Cloud: {fix}") from None
             if isinstance(error, aiohttp.ClientResponseError):
                 raise Failed(f"Google refused the credentials: {said(error)}") from None
-            raise Failed(f"Google gave no token: {error or f'no answer within {_TIMEOUT} s'}") from None
+            raise Failed(f"Google gave no token: {error or f'no answer within {_TOKEN_TIMEOUT_SECONDS} s'}") from None
         except (PyJWTError, ValueError, KeyError) as error:
             raise Failed(f"the credentials can't be used: {error!r}") from None
 
 
-def _key_of_node() -> str:
-    """Return the content of the file that the agent's environment names. The library would pass over one that it can't
-    read, and use other credentials."""
+def _read_node_key() -> str:
+    """Return the key file that GOOGLE_APPLICATION_CREDENTIALS names, or "". The library would silently skip a file that
+    it can't read, and use other credentials."""
     path = os.environ.get("GOOGLE_APPLICATION_CREDENTIALS")
     return Path(path).read_text() if path else ""
 
 
-class _Problem(msgspec.Struct):
+class _GoogleError(msgspec.Struct):
     message: str = ""
 
 
-class _Answer(msgspec.Struct):
-    """How Google's services write errors."""
-
-    error: _Problem | str = ""
+class _GoogleErrorResponse(msgspec.Struct):
+    error: _GoogleError | str = ""
     error_description: str = ""
 
 
 def said(error: aiohttp.ClientResponseError) -> str:
-    """Return the status and the message of an answer."""
+    """Return the status and the message of an error response from Google."""
     reason, _, body = error.message.partition(": ")
     try:
-        answer = msgspec.json.decode(body, type=_Answer)
+        response = msgspec.json.decode(body, type=_GoogleErrorResponse)
     except msgspec.DecodeError:
         return f"{error.status} {reason}"
-    message = answer.error.message if isinstance(answer.error, _Problem) else answer.error_description or answer.error
+    message = (
+        response.error.message
+        if isinstance(response.error, _GoogleError)
+        else response.error_description or response.error
+    )
     return f"{error.status} {message or reason}"
 
 
-# ---- Its options, and how a run goes.
+# ---- The executor and its options.
 
-_BUSY: Final = (429, 503)
-"""Pub/Sub accepts no message for now."""
-_LONGEST_PAUSE: Final = 5.0  # seconds between two attempts
-_MAYBE: Final = "the message may have been published"
+_BUSY_STATUSES: Final = (429, 503)
+_MAX_RETRY_DELAY_SECONDS: Final = 5.0
+_UNCONFIRMED_TEXT: Final = "the message may have been published"
 
 
 class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
@@ -113,7 +115,7 @@ class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
         if not self.data and not self.attributes:
             raise ValueError("data: is empty, and so is attributes: write one of them")
         if not secrets_in(self.data):
-            _decoded(self.data)
+            _decode_data(self.data)
 
 
 class GcpPubSub(Request[PubSubOptions]):
@@ -123,38 +125,40 @@ class GcpPubSub(Request[PubSubOptions]):
         from gcloud.aio.pubsub import PublisherClient, PubsubMessage
 
         options = self.options
-        message = PubsubMessage(_decoded(options.data), options.ordering_key)
+        message = PubsubMessage(_decode_data(options.data), options.ordering_key)
         message.attributes = options.attributes
         topic = PublisherClient.topic_path(quote(options.project, safe=":"), quote(options.topic, safe=""))
         direct = bool(os.environ.get("PUBSUB_EMULATOR_HOST"))
         connector = aiohttp.TCPConnector(ssl=https_context())
         async with aiohttp.ClientSession(connector=connector, middlewares=() if direct else (by_proxy,)) as session:
             client = PublisherClient(session=session, token=cast("Any", Credentials(options.credentials, session)))
-            pause = 0.1
-            while not await self._published(client, topic, message):
-                await asyncio.sleep(pause)
-                pause = min(2 * pause, _LONGEST_PAUSE)
+            backoff = Backoff(0.1, _MAX_RETRY_DELAY_SECONDS)
+            while not await self._try_publish(client, topic, message):  # noqa: ASYNC110
+                await asyncio.sleep(backoff.next_delay())
 
-    async def _published(self, client: PublisherClient, topic: str, message: PubsubMessage) -> bool:
-        """Try once. Return whether it worked; if not, the message has certainly not been published."""
-        self.known = _MAYBE
+    async def _try_publish(self, client: PublisherClient, topic: str, message: PubsubMessage) -> bool:
+        """Try to publish once. Return false only if the message was certainly not published, so that a retry is
+        safe."""
+        self.known = _UNCONFIRMED_TEXT
         try:
-            answer = await client.publish(topic, [message], timeout=0)
-            print(*answer["messageIds"])
+            response = await client.publish(topic, [message], timeout=0)
+            print(*response["messageIds"])
         except aiohttp.ClientResponseError as error:
             self.known = said(error)
-            if error.status in _BUSY:
+            if error.status in _BUSY_STATUSES:
                 return False
             if 400 <= error.status < 500:
                 raise Failed(f"Pub/Sub refused the message: {self.known}") from None
-            raise Failed(f"Pub/Sub failed: {self.known}; {_MAYBE}") from None
+            raise Failed(f"Pub/Sub failed: {self.known}; {_UNCONFIRMED_TEXT}") from None
         except aiohttp.ClientConnectorError as error:
             self.known = unconnected(error) or str(error)
             return False
         except aiohttp.ClientError as error:
-            raise Failed(f"the connection to Pub/Sub broke: {error or type(error).__name__}; {_MAYBE}") from None
+            raise Failed(
+                f"the connection to Pub/Sub broke: {error or type(error).__name__}; {_UNCONFIRMED_TEXT}"
+            ) from None
         except (KeyError, ValueError) as error:
-            raise Failed(f"the answer is not Pub/Sub's ({error!r}); {_MAYBE}") from None
+            raise Failed(f"the answer is not Pub/Sub's ({error!r}); {_UNCONFIRMED_TEXT}") from None
         return True
 
     @classmethod
@@ -162,7 +166,7 @@ class GcpPubSub(Request[PubSubOptions]):
         return missing_package("gcloud.aio.pubsub", "gcppubsub")
 
 
-def _decoded(data: str) -> bytes:
+def _decode_data(data: str) -> bytes:
     try:
         return base64.b64decode("".join(data.split()), validate=True)
     except ValueError as error:

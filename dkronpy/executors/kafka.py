@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from aiokafka import AIOKafkaProducer
     from aiokafka.errors import KafkaError
 
-_MECHANISMS: Final = {"plain": "PLAIN", "sha256": "SCRAM-SHA-256", "sha512": "SCRAM-SHA-512"}
-_ANY_SIZE: Final = (1 << 31) - 1
-"""In bytes. The broker decides which messages are too large."""
+_SASL_MECHANISMS: Final = {"plain": "PLAIN", "sha256": "SCRAM-SHA-256", "sha512": "SCRAM-SHA-512"}
+_MAX_REQUEST_BYTES: Final = (1 << 31) - 1
+"""The client gets no real limit, so that the broker decides which messages are too large."""
 
 
 class KafkaOptions(PublisherOptions, frozen=True, kw_only=True):
@@ -68,8 +68,8 @@ class Kafka(Publisher[KafkaOptions]):
         )
 
         options = self.options
-        complaints = _Complaints()
-        producer = await self.first(options.brokers, partial(self._connect, complaints))
+        logged_errors = _KafkaErrorLog()
+        producer = await self.first(options.brokers, partial(self._connect, logged_errors))
         try:
             await producer.partitions_for(options.topic)
             self.known = MAYBE
@@ -89,17 +89,17 @@ class Kafka(Publisher[KafkaOptions]):
             if options.idempotent and isinstance(
                 error, ClusterAuthorizationFailedError | UnsupportedForMessageFormatError
             ):
-                raise _not_idempotent(error) from None
+                raise _idempotence_error(error) from None
             if isinstance(error, BrokerResponseError) and not (error.retriable or isinstance(error, UnknownError)):
-                raise Failed(f"Kafka refused the message: {_said(error)}") from None
-            raise Failed(f"Kafka failed ({_said(error)}): {self.known}") from None
+                raise Failed(f"Kafka refused the message: {_error_text(error)}") from None
+            raise Failed(f"Kafka failed ({_error_text(error)}): {self.known}") from None
         except asyncio.CancelledError:
-            if complaints.last is not None:
-                self.known += f" ({reason(complaints.last)})"
+            if logged_errors.last is not None:
+                self.known += f" ({reason(logged_errors.last)})"
             raise
         print(f"sent to topic {sent.topic}: partition {sent.partition}, offset {sent.offset}")
 
-    async def _connect(self, complaints: _Complaints, broker: str) -> AIOKafkaProducer:
+    async def _connect(self, logged_errors: _KafkaErrorLog, broker: str) -> AIOKafkaProducer:
         from aiokafka import AIOKafkaProducer
         from aiokafka.errors import KafkaError
 
@@ -107,18 +107,18 @@ class Kafka(Publisher[KafkaOptions]):
         producer = AIOKafkaProducer(
             bootstrap_servers=broker,
             acks="all",
-            enable_idempotence=options.idempotent,  # either way, the client sends again what is not confirmed
-            max_request_size=_ANY_SIZE,
+            enable_idempotence=options.idempotent,  # the client resends unconfirmed messages in any case
+            max_request_size=_MAX_REQUEST_BYTES,
             request_timeout_ms=self.patience * 1000,
             retry_backoff_ms=500,
             security_protocol=("SASL_" if options.user else "") + ("SSL" if options.secure else "PLAINTEXT"),
             ssl_context=options.tls() if options.secure else None,
-            sasl_mechanism=_MECHANISMS[options.mechanism],
+            sasl_mechanism=_SASL_MECHANISMS[options.mechanism],
             sasl_plain_username=options.user,
             sasl_plain_password=options.password,
         )
         self.open.push_async_callback(producer.stop)
-        complaints.last = None
+        logged_errors.last = None
         try:
             async with asyncio.timeout(self.patience):
                 await producer.start()
@@ -126,12 +126,13 @@ class Kafka(Publisher[KafkaOptions]):
             await producer.stop()
             nodes: Any = producer.client.cluster.brokers()
             if isinstance(error, KafkaError):
-                if nodes and options.idempotent:  # it was connected, and has only asked for a producer's id since
-                    raise _not_idempotent(error) from None
-                raise complaints.last or ConnectionError(_said(error)) from None
-            problem = complaints.last or error
-            if others := ", ".join(join_host_port(node.host, node.port) for node in nodes):
-                problem = ConnectionError(f"it answers, but leads to {others}: {reason(problem)}")
+                if nodes and options.idempotent:  # after connecting, only the request for a producer id can fail
+                    raise _idempotence_error(error) from None
+                raise logged_errors.last or ConnectionError(_error_text(error)) from None
+            problem = logged_errors.last or error
+            # The first broker answered, but the addresses that it advertises can't be reached.
+            if advertised := ", ".join(join_host_port(node.host, node.port) for node in nodes):
+                problem = ConnectionError(f"it answers, but leads to {advertised}: {reason(problem)}")
             raise problem from None
         return producer
 
@@ -140,8 +141,8 @@ class Kafka(Publisher[KafkaOptions]):
         return missing_package("aiokafka", "kafka")
 
 
-class _Complaints(logging.Handler):
-    """Keeps the last problem that the client has logged: its exceptions don't say why there is no connection."""
+class _KafkaErrorLog(logging.Handler):
+    """Keeps the last error that aiokafka has logged, because its exceptions don't say why a connection failed."""
 
     last: OSError | None = None
 
@@ -160,19 +161,19 @@ class _Complaints(logging.Handler):
                 case KafkaConnectionError():
                     self.last = ConnectionResetError()
                 case KafkaError():
-                    self.last = ConnectionError(_said(error))
+                    self.last = ConnectionError(_error_text(error))
                 case _:
                     pass
 
 
-def _not_idempotent(error: KafkaError) -> Failed:
+def _idempotence_error(error: KafkaError) -> Failed:
     return Failed(
         f"Kafka refused an idempotent producer ({type(error).__name__}): "
         "give the user the rights Write and IdempotentWrite, or set idempotent to false"
     )
 
 
-def _said(error: KafkaError) -> str:
-    """Return what an error says, without its number and class."""
+def _error_text(error: KafkaError) -> str:
+    """Return an error's message without its number and class."""
     texts = [text for text in error.args if isinstance(text, str)]
     return ": ".join(texts) or getattr(error, "description", "") or type(error).__name__

@@ -18,8 +18,8 @@ from dkronpy.plugins.options import Secret
 if TYPE_CHECKING:
     from nats.aio.client import Client
 
-_LONG: Final = 10**9
-"""Seconds. The timeout of the run ends it."""
+_NO_TIMEOUT_SECONDS: Final = 10**9
+"""The library requires a timeout, but only the job's own timeout should apply."""
 
 
 class NatsOptions(PublisherOptions, frozen=True, kw_only=True):
@@ -43,8 +43,8 @@ class NatsOptions(PublisherOptions, frozen=True, kw_only=True):
 class Nats(Publisher[NatsOptions]):
     """Sends a message to a subject of NATS."""
 
-    _broken: asyncio.Future[None] | None = None
-    """While there is a connection. Gets an exception if the server complains or the connection ends."""
+    _failure: asyncio.Future[None] | None = None
+    """Exists once the client is connected. It gets an exception if the server reports an error or disconnects."""
 
     async def send(self) -> None:
         from nats.errors import ConnectionClosedError, Error, MaxPayloadError
@@ -53,7 +53,7 @@ class Nats(Publisher[NatsOptions]):
         client = await self.first(self.options.url, self._connect)
         self.known = MAYBE
         try:
-            print(await self._unless_broken(self._publish(client)))
+            print(await self._await_or_fail(self._publish(client)))
         except NoStreamResponseError:
             raise Failed(f"no stream of NATS stores the subject {self.options.subject}") from None
         except MaxPayloadError:
@@ -63,27 +63,27 @@ class Nats(Publisher[NatsOptions]):
         except ConnectionClosedError:
             raise ConnectionResetError from None
         except Error as error:
-            raise Failed(f"NATS refused the message: {_said(error)}") from None
+            raise Failed(f"NATS refused the message: {_error_text(error)}") from None
 
     async def _connect(self, url: str) -> Client:
         from nats.aio.client import Client
         from nats.errors import Error, StaleConnectionError
 
-        async def complained(error: Exception) -> None:
-            if self._broken is None:
-                raise error  # the client would try again
+        async def on_error(error: Exception) -> None:
+            if self._failure is None:
+                raise error  # or the client would keep trying to connect
             lost = isinstance(error, OSError | StaleConnectionError)
-            self._break(ConnectionResetError() if lost else error)
+            self._set_failure(ConnectionResetError() if lost else error)
 
         async def disconnected() -> None:
-            self._break(ConnectionResetError())
+            self._set_failure(ConnectionResetError())
 
         options = self.options
 
         class WithOwnTls(Client):
             @property
             def ssl_context(self) -> ssl.SSLContext:
-                """Also for a server that asks for TLS by itself. The argument `tls` would demand it of all."""
+                """Used whenever a server asks for TLS. The argument `tls` would demand TLS of every server."""
                 return options.tls()
 
         client = WithOwnTls()
@@ -91,44 +91,46 @@ class Nats(Publisher[NatsOptions]):
         try:
             await client.connect(
                 url,
-                error_cb=complained,
+                error_cb=on_error,
                 disconnected_cb=disconnected,
                 allow_reconnect=False,
                 connect_timeout=self.patience,
                 pending_size=1,  # `publish` returns once the message is on its way, so that `flush` comes after it
                 tls=options.tls() if options.has_tls else None,
-                **_login(options, url),
+                **_get_credentials(options, url),
             )
         except Error as error:
-            raise ConnectionError(_said(error)) from None
-        self._broken = asyncio.get_running_loop().create_future()
+            raise ConnectionError(_error_text(error)) from None
+        self._failure = asyncio.get_running_loop().create_future()
         return client
 
-    def _break(self, error: Exception) -> None:
-        if self._broken is not None and not self._broken.done():
-            self._broken.set_exception(error)
+    def _set_failure(self, error: Exception) -> None:
+        if self._failure is not None and not self._failure.done():
+            self._failure.set_exception(error)
 
-    async def _unless_broken(self, publishing: Coroutine[None, None, str]) -> str:
-        assert self._broken is not None
+    async def _await_or_fail(self, publishing: Coroutine[None, None, str]) -> str:
+        """Await `publishing`, but raise any error that the library only reports to a callback meanwhile."""
+        assert self._failure is not None
         task = asyncio.create_task(publishing)
         try:
-            await asyncio.wait([task, self._broken], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([task, self._failure], return_when=asyncio.FIRST_COMPLETED)
             confirmed = task.done() and task.exception() is None
-            if self._broken.done() and not (confirmed and isinstance(self._broken.exception(), ConnectionError)):
-                self._broken.result()
+            # A disconnect after the confirmation does no harm.
+            if self._failure.done() and not (confirmed and isinstance(self._failure.exception(), ConnectionError)):
+                self._failure.result()
             return task.result()
         finally:
             task.cancel()
-            self._broken.cancel()
+            self._failure.cancel()
 
     async def _publish(self, client: Client) -> str:
         options = self.options
         message, headers = options.message.encode(), dict(options.headers) or None
         if options.jetstream:
-            stored = await client.jetstream().publish(options.subject, message, _LONG, headers=headers)
+            stored = await client.jetstream().publish(options.subject, message, _NO_TIMEOUT_SECONDS, headers=headers)
             return f"sent to subject {options.subject}: stream {stored.stream}, sequence {stored.seq}"
         await client.publish(options.subject, message, headers=headers)
-        await client.flush(_LONG)
+        await client.flush(_NO_TIMEOUT_SECONDS)
         return f"sent to subject {options.subject}"
 
     @classmethod
@@ -136,8 +138,8 @@ class Nats(Publisher[NatsOptions]):
         return missing_package("nats", "nats")
 
 
-def _login(options: NatsOptions, url: str) -> dict[str, Any]:
-    """Return the user and the password, or the token. The client would take those of the URL as they are written."""
+def _get_credentials(options: NatsOptions, url: str) -> dict[str, Any]:
+    """Return the user and the password, or the token. The library would not percent-decode the login in a URL."""
     if options.user:
         return {"user": options.user, "password": options.password}
     parts = urlsplit(url)
@@ -146,5 +148,5 @@ def _login(options: NatsOptions, url: str) -> dict[str, Any]:
     return {"user": unquote(parts.username or ""), "password": unquote(parts.password)}
 
 
-def _said(error: Exception) -> str:
+def _error_text(error: Exception) -> str:
     return str(error).removeprefix("nats: ").strip("'")

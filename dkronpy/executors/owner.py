@@ -1,7 +1,7 @@
-"""Tells whose something is that a run has made outside its process, such as a container.
+"""Lets executors label the containers and tasks that a run creates, and find those that dead runs have left behind.
 
-The runner marks each run's process with the id of its own spool and the run's. So what bears a mark of the same spool
-that no process has belongs to nobody: its run was killed, or the machine was restarted."""
+Each run's process has a *mark* in its environment. The mark consists of the id of the node's *spool* (its directory for
+results) and an id of the execution. A container with this node's spool id, whose mark no process has, is an orphan."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dkronpy.runner.system.process import MARK, find_main_process
 
 
 class Owner(NamedTuple):
-    """A run, as labels name it."""
+    """The values of the labels that identify a run."""
 
     spool: str
     mark: str
@@ -25,5 +25,5 @@ def this_run() -> Owner:
 
 
 def is_gone(mark: str) -> bool:
-    """Whether a run of this node has no process any more."""
+    """Return whether the run of this node that has this mark has no process any more."""
     return find_main_process(mark) is None

@@ -1,4 +1,4 @@
-"""What executors share that send a request or a message to a service."""
+"""Base classes for executors that send one request or message to a service, and wait for its confirmation."""
 
 from __future__ import annotations
 
@@ -23,14 +23,12 @@ from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context, re
 
 log = logging.getLogger(__name__)
 
-# ---- What executors have in common that send a request to a service and wait until it is confirmed.
-
 
 class Request(Executor[O]):
     """Sends a request. The run only succeeds once the service has confirmed it."""
 
     known = "nothing was sent"
-    """What is known of the request while it is not confirmed."""
+    """The state of the unconfirmed request. Errors include it, so that users know whether a retry is safe."""
 
     async def run(self) -> None:
         seconds = self.options.timeout
@@ -49,9 +47,6 @@ class Request(Executor[O]):
         """Send the request, keep `known` up to date, and return once it is confirmed. Raise Failed if it is refused."""
 
 
-# ---- The files for TLS that a job can name.
-
-
 class TlsOptions(ExecutorOptions, frozen=True, kw_only=True):
     certificate: Annotated[str, "A PEM file with the client certificate."] = msgspec.field(
         name="tlsCertificateFile", default=""
@@ -65,14 +60,18 @@ class TlsOptions(ExecutorOptions, frozen=True, kw_only=True):
         if bool(self.certificate) != bool(self.key):
             raise ValueError("tlsCertificateFile: belongs to tlsCertificateKeyFile: write both or none")
 
+    @property
+    def tls_files(self) -> TlsFiles:
+        return TlsFiles(self.authorities or None, self.certificate or None, self.key or None)
 
-# ---- What the executors for Kafka, NATS and RabbitMQ have in common: they send a message to one of several brokers.
 
-_GOODBYE: Final = 2
-"""Seconds that the connection has to close."""
+# ---- The base of the executors for Kafka, NATS and RabbitMQ, which send a message to one of several brokers.
+
+_CLOSE_TIMEOUT_SECONDS: Final = 2
 MAYBE: Final = "the message may have arrived"
-_NOT_SHOWN: Final = re.compile(r"^.*@|^\w+://|/$")
-"""What messages leave out of an address: the scheme, the user and the password."""
+"""The value of `Request.known` between sending a message and its confirmation."""
+_HIDDEN_PARTS_PATTERN: Final = re.compile(r"^.*@|^\w+://|/$")
+"""Matches the parts of an address that messages leave out: the scheme, the user and the password."""
 
 
 class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
@@ -88,10 +87,9 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
         return self.any_certificate or any((self.authorities, self.certificate, self.key))
 
     def tls(self) -> ssl.SSLContext:
-        """Raises Failed if a file can't be used."""
+        """Return the TLS context for brokers. Raises Failed if a file can't be used."""
         try:
-            files = TlsFiles(self.authorities or None, self.certificate or None, self.key or None)
-            context = client_context("the broker", files)
+            context = client_context("the broker", self.tls_files)
         except UnusableFile as error:
             raise Failed(str(error)) from None
         if self.any_certificate:
@@ -101,7 +99,7 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
 
 
 def check_addresses(option: str, addresses: Iterable[str], schemes: Container[str], example: str) -> None:
-    """Raise ValueError unless each address has a host and one of these schemes. "" in `schemes` means: none."""
+    """Raise ValueError unless each address has a host and one of these schemes. The scheme "" allows HOST:PORT."""
     for address in addresses:
         if secrets_in(address):
             continue
@@ -111,8 +109,8 @@ def check_addresses(option: str, addresses: Iterable[str], schemes: Container[st
         except ValueError:
             valid = False
         if not valid:
-            shown = _NOT_SHOWN.sub("", address)
-            raise ValueError(f"{option}: {shown[:80]!r} is not an address of a broker: write one such as {example}")
+            endpoint = _HIDDEN_PARTS_PATTERN.sub("", address)
+            raise ValueError(f"{option}: {endpoint[:80]!r} is not an address of a broker: write one such as {example}")
 
 
 P = TypeVar("P", bound=PublisherOptions)
@@ -128,7 +126,7 @@ class Publisher(Request[P]):
     def __init__(self, options: P, context: Context) -> None:
         super().__init__(options, context)
         self.open = AsyncExitStack()
-        """What is closed at the end, whether the message was sent or not."""
+        """The resources to close at the end, whether the message was sent or not."""
 
     async def run(self) -> None:
         handler = logging.StreamHandler(sys.stdout) if self.options.debug else logging.NullHandler()
@@ -142,25 +140,24 @@ class Publisher(Request[P]):
 
     async def _close(self) -> None:
         try:
-            async with asyncio.timeout(_GOODBYE):
+            async with asyncio.timeout(_CLOSE_TIMEOUT_SECONDS):
                 await self.open.aclose()
-        except Exception as error:  # noqa: BLE001 -- the message's fate is known by now
+        except Exception as error:  # noqa: BLE001 -- a failure to close must not change the result
             log.info("the connection did not close properly: %r", error)
 
     async def first(self, brokers: Iterable[str], connect: Callable[[str], Awaitable[C]]) -> C:
-        """Return the connection to the first broker that accepts one. Raises Failed with what each of them said.
-
-        `connect` gives up after `patience`."""
+        """Return a connection to the first broker that accepts one. `connect` must give up after `patience` seconds.
+        Raises Failed with the error of each broker."""
         problems: list[str] = []
         for broker in brokers:
-            shown = _NOT_SHOWN.sub("", broker)
+            endpoint = _HIDDEN_PARTS_PATTERN.sub("", broker)
             try:
                 connection = await connect(broker)
             except TimeoutError:
-                problems.append(f"{shown} (no answer within {self.patience} s)")
+                problems.append(f"{endpoint} (no answer within {self.patience} s)")
             except OSError as error:
-                problems.append(f"{shown} ({reason(error)})")
+                problems.append(f"{endpoint} ({reason(error)})")
             else:
-                log.info("connected to %s", shown)
+                log.info("connected to %s", endpoint)
                 return connection
         raise Failed(f"no connection to {', '.join(problems)}")

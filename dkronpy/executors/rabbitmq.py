@@ -17,10 +17,10 @@ from dkronpy.plugins.options import Secret
 if TYPE_CHECKING:
     from aio_pika.abc import AbstractConnection, AbstractExchange
 
-_LONGEST_NAME: Final = 255
-_BETWEEN_URLS: Final = re.compile(r"\s*,\s*(?=amqps?://)")
+_MAX_QUEUE_NAME_BYTES: Final = 255
+_URL_SEPARATOR_PATTERN: Final = re.compile(r"\s*,\s*(?=amqps?://)")
 _DEFAULT_EXCHANGE: Final = "amq.default"
-"""What RabbitMQ's tools call the exchange without a name."""
+"""RabbitMQ's tools use this name for the exchange whose real name is empty."""
 
 
 class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
@@ -64,18 +64,18 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         check_addresses("url", self.servers(), ("amqp", "amqps"), "amqp://USER:PASSWORD@HOST/VHOST")
-        if len(self.queue.encode()) > _LONGEST_NAME:
-            raise ValueError(f"queue.name: is longer than {_LONGEST_NAME} bytes: write a shorter one")
+        if len(self.queue.encode()) > _MAX_QUEUE_NAME_BYTES:
+            raise ValueError(f"queue.name: is longer than {_MAX_QUEUE_NAME_BYTES} bytes: write a shorter one")
         if self.body and self.encoded:
             raise ValueError("message.base64Body: is set, and so is message.body: write one of them")
         if not secrets_in(self.encoded):
             self.message()
 
     def servers(self) -> Sequence[str]:
-        return _BETWEEN_URLS.split(self.url.strip())
+        return _URL_SEPARATOR_PATTERN.split(self.url.strip())
 
     def message(self) -> bytes:
-        """Raises ValueError."""
+        """Return the message's body. Raises ValueError for invalid base64."""
         try:
             return base64.b64decode(self.encoded, validate=True) if self.encoded else self.body.encode()
         except ValueError as error:

@@ -1,4 +1,4 @@
-"""Finds the nodes to join by asking a provider, such as Kubernetes or AWS.
+"""Finds the nodes that a new node should join, by querying a *provider* such as Kubernetes or AWS.
 
-`lines.py` reads what users write, and `search.py` asks. Each provider is a module of its name with a function
-`find(lookup)`, which only the process in `__main__.py` calls."""
+`lines.py` parses the `provider=…` entries of the setting `retry-join`, and `search.py` runs each query in a child
+process. Each provider is a module of the same name, whose `find(lookup)` returns endpoints or raises DiscoveryError."""

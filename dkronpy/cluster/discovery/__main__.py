@@ -1,4 +1,5 @@
-"""Asks a provider once: reads an `Inquiry`, and writes the endpoints, or ends with the reason as its last line."""
+"""The child process that asks a provider, such as AWS, for the nodes to join. It reads a `DiscoveryRequest` from
+standard input and prints the endpoints as JSON. On failure, the last line of standard error has the reason."""
 
 from __future__ import annotations
 
@@ -15,15 +16,15 @@ from dkronpy.cluster.discovery.search import Inquiry, provider_module
 
 
 def main() -> None:
-    inquiry = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Inquiry)
-    lookup = inquiry.lookup
-    signal.alarm(math.ceil(2 * lookup.time_limit))  # in case the agent is killed
-    os.chdir(inquiry.directory)
+    request = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Inquiry)
+    lookup = request.lookup
+    signal.alarm(math.ceil(2 * lookup.time_limit))  # ends this process even if its parent has died
+    os.chdir(request.directory)
     try:
         endpoints: object = asyncio.run(provider_module(lookup).find(lookup))
     except DiscoveryError as error:
         print(*str(error).split(), file=sys.stderr, flush=True)  # noqa: T201
-        os._exit(1)  # no library adds a line
+        os._exit(1)  # skips all cleanup, so that no library prints after the reason
     sys.stdout.buffer.write(msgspec.json.encode(endpoints))
 
 

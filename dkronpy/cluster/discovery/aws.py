@@ -1,4 +1,4 @@
-"""Finds instances of EC2, or tasks of ECS, by a tag."""
+"""Finds the nodes to join among tagged EC2 instances or ECS tasks, for `provider=aws` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -16,39 +16,41 @@ from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
 from dkronpy.cluster.discovery.rest import fetch
 
 
-class _OwnTask(msgspec.Struct):
+class _EcsTaskMetadata(msgspec.Struct):
     arn: str = msgspec.field(name="TaskARN")
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
-    session, ecs = AioSession(), lookup["service"] == "ecs"
+    session, is_ecs = AioSession(), lookup["service"] == "ecs"
     if lookup["access_key_id"] and lookup["secret_access_key"]:
         session.set_credentials(lookup["access_key_id"], lookup["secret_access_key"], lookup["session_token"] or None)
     try:
         async with session.create_client(
             lookup["service"],
-            region_name=lookup["region"] or await _region(session),
+            region_name=lookup["region"] or await _find_region(session),
             endpoint_url=lookup["endpoint"] or None,
             config=AioConfig(retries={"total_max_attempts": 1}),
         ) as client:
-            return [Endpoint(host) async for host in (_tasks if ecs else _instances)(client, lookup)]
+            return [
+                Endpoint(host) async for host in (_list_task_hosts if is_ecs else _list_instance_hosts)(client, lookup)
+            ]
     except NoCredentialsError as error:
         raise DiscoveryError(
             "there are no credentials: give the machine a role, or add access_key_id and secret_access_key"
         ) from error
     except ClientError as error:
-        actions = "ecs:ListClusters, ecs:ListTasks and ecs:DescribeTasks" if ecs else "ec2:DescribeInstances"
-        code = error.response.get("Error", {}).get("Code")  # its message differs from one request to the next
+        actions = "ecs:ListClusters, ecs:ListTasks and ecs:DescribeTasks" if is_ecs else "ec2:DescribeInstances"
+        # The message differs for each request, so only the code is used. Otherwise every retry would be logged.
+        code = error.response.get("Error", {}).get("Code")
         raise DiscoveryError(f"AWS answers {code}: check the credentials, and that they allow {actions}") from error
     except (BotoCoreError, ValueError) as error:
         raise DiscoveryError(f"{error}: check region, endpoint and the network") from error
 
 
-async def _region(session: AioSession) -> str:
+async def _find_region(session: AioSession) -> str:
     """Return the region of this task or instance. Raises DiscoveryError."""
     if metadata := os.environ.get("ECS_CONTAINER_METADATA_URI_V4"):
-        task = await fetch(f"{metadata}/task", _OwnTask, fix="add region=REGION", direct=True)
+        task = await fetch(f"{metadata}/task", _EcsTaskMetadata, fix="add region=REGION", direct=True)
         return task.arn.split(":")[3]
     region = await AioIMDSRegionProvider(session).provide()
     region = region or os.environ.get("AWS_REGION") or session.get_config_variable("region")
@@ -57,7 +59,7 @@ async def _region(session: AioSession) -> str:
     return region
 
 
-async def _instances(ec2: Any, lookup: Lookup) -> AsyncIterator[str]:
+async def _list_instance_hosts(ec2: Any, lookup: Lookup) -> AsyncIterator[str]:
     filters = [
         {"Name": f"tag:{lookup['tag_key']}", "Values": [lookup["tag_value"]]},
         {"Name": "instance-state-name", "Values": ["running"]},
@@ -73,7 +75,7 @@ async def _instances(ec2: Any, lookup: Lookup) -> AsyncIterator[str]:
             yield host
 
 
-async def _tasks(ecs: Any, lookup: Lookup) -> AsyncIterator[str]:
+async def _list_task_hosts(ecs: Any, lookup: Lookup) -> AsyncIterator[str]:
     family = {"family": lookup["ecs_family"]} if lookup["ecs_family"] else {}
     tag = {"key": lookup["tag_key"], "value": lookup["tag_value"]}
     clusters: list[str] = [lookup["ecs_cluster"]]
@@ -84,8 +86,8 @@ async def _tasks(ecs: Any, lookup: Lookup) -> AsyncIterator[str]:
         async for page in ecs.get_paginator("list_tasks").paginate(cluster=cluster, desiredStatus="RUNNING", **family):
             if not page["taskArns"]:
                 continue
-            described = await ecs.describe_tasks(cluster=cluster, tasks=page["taskArns"], include=["TAGS"])
-            for task in described["tasks"]:
+            response = await ecs.describe_tasks(cluster=cluster, tasks=page["taskArns"], include=["TAGS"])
+            for task in response["tasks"]:
                 if tag in task.get("tags", ()) and task.get("desiredStatus") == "RUNNING":
                     for attachment in task.get("attachments", ()):
                         for detail in attachment.get("details", ()):

@@ -1,4 +1,4 @@
-"""Finds network interfaces in Azure by a tag, or those of a scale set."""
+"""Finds the nodes to join in Azure, by a tag or a scale set, for `provider=azure` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -31,19 +31,18 @@ class _InterfaceProperties(msgspec.Struct, rename="camel"):
     ip_configurations: list[_IpConfiguration] = []
 
 
-class _Interface(msgspec.Struct):
+class _AzureInterface(msgspec.Struct):
     properties: _InterfaceProperties
     tags: dict[str, str] | None = None
 
 
-class _Interfaces(msgspec.Struct, rename="camel"):
-    value: list[_Interface]
+class _AzureInterfacePage(msgspec.Struct, rename="camel"):
+    value: list[_AzureInterface]
     next_link: str | None = None
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
-    subscription = lookup["subscription_id"] or _variable("SUBSCRIPTION_ID")
+    subscription = lookup["subscription_id"] or _getenv("SUBSCRIPTION_ID")
     if not subscription:
         raise DiscoveryError("there is no subscription: add subscription_id, or set ARM_SUBSCRIPTION_ID")
     if lookup["vm_scale_set"]:
@@ -52,11 +51,11 @@ async def find(lookup: Lookup) -> list[Endpoint]:
     else:
         kind = "Microsoft.Network/networkInterfaces"
         path = f"providers/{kind}"
-    token, fix = await _token(lookup), f"check the names, and that the client may read {kind}"
+    token, fix = await _fetch_token(lookup), f"check the names, and that the client may read {kind}"
     endpoints: list[Endpoint] = []
     url = f"{API}/subscriptions/{subscription}/{path}?api-version=2015-06-15"
     while url:
-        page = await fetch(url, _Interfaces, fix=fix, token=token)
+        page = await fetch(url, _AzureInterfacePage, fix=fix, token=token)
         for interface in page.value:
             if lookup["vm_scale_set"] or (interface.tags or {}).get(lookup["tag_name"]) == lookup["tag_value"]:
                 hosts = (each.properties.address for each in interface.properties.ip_configurations)
@@ -65,17 +64,17 @@ async def find(lookup: Lookup) -> list[Endpoint]:
     return endpoints
 
 
-async def _token(lookup: Lookup) -> str:
-    """Sign in with a client's secret, or else as this machine. Raises DiscoveryError."""
-    tenant, client = lookup["tenant_id"] or _variable("TENANT_ID"), lookup["client_id"] or _variable("CLIENT_ID")
-    secret = lookup["secret_access_key"] or _variable("CLIENT_SECRET")
+async def _fetch_token(lookup: Lookup) -> str:
+    """Sign in with a client's secret, or else with this machine's managed identity. Raises DiscoveryError."""
+    tenant, client = lookup["tenant_id"] or _getenv("TENANT_ID"), lookup["client_id"] or _getenv("CLIENT_ID")
+    secret = lookup["secret_access_key"] or _getenv("CLIENT_SECRET")
     names = "tenant_id, client_id and secret_access_key"
     if tenant and client and secret:
         form = {"grant_type": "client_credentials", "client_id": client, "client_secret": secret}
         url = f"{LOGIN}/{tenant}/oauth2/v2.0/token"
-        answer = await fetch(url, _AzureToken, fix=f"check {names}", form={**form, "scope": f"{API}/.default"})
+        response = await fetch(url, _AzureToken, fix=f"check {names}", form={**form, "scope": f"{API}/.default"})
     else:
-        answer = await fetch(
+        response = await fetch(
             f"{METADATA}/identity/oauth2/token",
             _AzureToken,
             fix=f"give the machine a managed identity, or add {names}",
@@ -83,8 +82,8 @@ async def _token(lookup: Lookup) -> str:
             headers={"Metadata": "true"},
             direct=True,
         )
-    return answer.access_token
+    return response.access_token
 
 
-def _variable(name: str) -> str:
+def _getenv(name: str) -> str:
     return os.environ.get(f"ARM_{name}") or os.environ.get(f"AZURE_{name}", "")

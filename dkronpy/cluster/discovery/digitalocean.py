@@ -1,4 +1,4 @@
-"""Finds droplets of DigitalOcean by a tag."""
+"""Finds the nodes to join among tagged droplets, for `provider=digitalocean` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,6 @@ class _Droplets(msgspec.Struct):
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
     endpoints: list[Endpoint] = []
     url, query = f"{API}/droplets", {"tag_name": lookup["tag_name"], "per_page": "200"}
     while url:
@@ -45,5 +44,6 @@ async def find(lookup: Lookup) -> list[Endpoint]:
         for droplet in page.droplets:
             if lookup["region"] in ("", droplet.region.get("slug")):
                 endpoints += [Endpoint(each.ip_address) for each in droplet.networks.v4 if each.type == "private"][:1]
+        # The link to the next page already contains the query.
         url, query = page.links.pages.get("next"), None
     return endpoints

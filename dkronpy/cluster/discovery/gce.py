@@ -1,4 +1,4 @@
-"""Finds instances of Google Compute Engine by a network tag."""
+"""Finds the nodes to join in Google Compute Engine by a network tag, for `provider=gce` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from dkronpy.util.net.proxies import by_proxy
 from dkronpy.util.tls.outgoing import https_context
 
 API: Final = "https://compute.googleapis.com/compute/v1"
-_SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
+_OAUTH_SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
 
 
 class _GceTags(msgspec.Struct):
@@ -47,7 +47,6 @@ class _GceInstances(msgspec.Struct, rename="camel"):
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
     try:
         zones = re2.compile(f"^(?:{lookup['zone_pattern'] or '.*'})$")
     except re2.error as error:
@@ -71,16 +70,17 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
     """Return a token and the project. Raises DiscoveryError."""
     fix = "give the machine a service account, or check credentials_file"
     try:
-        key = _key(lookup)
+        key = _read_key_file(lookup)
         async with (
             aiohttp.ClientSession() as direct,
             aiohttp.ClientSession(
                 middlewares=(by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
-            ) as outside,
+            ) as proxied,
         ):
-            account = Token(key, outside, [_SCOPE])
+            account = Token(key, proxied, [_OAUTH_SCOPE])
+            # A proxy can't reach this machine's metadata service.
             if account.token_type is Type.GCE_METADATA:
-                account = Token(None, direct, [_SCOPE])
+                account = Token(None, direct, [_OAUTH_SCOPE])
             token = (await account.refresh(timeout=10)).value
             project = lookup["project_name"] or await account.get_project()
     except (aiohttp.ClientError, OSError, PyJWTError, ValueError, KeyError) as error:
@@ -90,9 +90,9 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
     return token, project
 
 
-def _key(lookup: Lookup) -> io.StringIO | None:
-    """Return the file with the credentials, if one is named. The library would pass over one that it can't read, and
-    use the machine's. Raises OSError and ValueError."""
+def _read_key_file(lookup: Lookup) -> io.StringIO | None:
+    """Return the content of the credentials file, if one is named. The library would silently skip a file that it can't
+    read, and use the machine's account. Raises OSError and ValueError."""
     path = lookup["credentials_file"] or os.environ.get("GOOGLE_APPLICATION_CREDENTIALS")
     if not path:
         return None

@@ -1,4 +1,4 @@
-"""Finds servers of Hetzner Cloud by their labels."""
+"""Finds the nodes to join in Hetzner Cloud by their labels, for `provider=hetzner` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ class _CloudServer(msgspec.Struct):
     private_net: list[_Net]
     location: dict[str, Any] | None = None
     datacenter: dict[str, Any] | None = None
-    """Where older versions of the API have the location."""
+    """Older versions of the API have the location in this field."""
 
     @property
-    def place(self) -> str:
+    def location_name(self) -> str:
         return (self.location or (self.datacenter or {}).get("location", {})).get("name", "")
 
     def host(self, kind: str) -> str | None:
@@ -49,17 +49,21 @@ class _CloudServers(msgspec.Struct):
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
     token = lookup["api_token"] or os.environ.get("HCLOUD_TOKEN")
     if not token:
         raise DiscoveryError("there is no token: add api_token, or set HCLOUD_TOKEN")
     endpoints: list[Endpoint] = []
-    number: int | None = 1
-    while number:
-        query = {"label_selector": lookup["label_selector"], "status": "running", "per_page": "50", "page": str(number)}
+    page_number: int | None = 1
+    while page_number:
+        query = {
+            "label_selector": lookup["label_selector"],
+            "status": "running",
+            "per_page": "50",
+            "page": str(page_number),
+        }
         fix = "check api_token and label_selector"
         page = await fetch(f"{API}/servers", _CloudServers, fix=fix, token=token, query=query)
-        near = (server for server in page.servers if lookup["location"] in ("", server.place))
-        endpoints += [Endpoint(host) for server in near if (host := server.host(lookup["address_type"]))]
-        number = page.meta["pagination"]["next_page"]
+        servers = (server for server in page.servers if lookup["location"] in ("", server.location_name))
+        endpoints += [Endpoint(host) for server in servers if (host := server.host(lookup["address_type"]))]
+        page_number = page.meta["pagination"]["next_page"]
     return endpoints

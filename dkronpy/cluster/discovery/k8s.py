@@ -1,19 +1,18 @@
-"""Finds pods in Kubernetes."""
+"""Finds the nodes to join among the pods of Kubernetes, for `provider=k8s` in the setting `retry-join`."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Final
-from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.cluster.discovery.kubeconfig import find_access
 from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
-from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
+from dkronpy.util.kubernetes.access import KubernetesAccessError, find_access
+from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, resource_path
 
 _PORT_ANNOTATIONS: Final = ("consul.hashicorp.com/auto-join-port", "dkron.hashicorp.com/auto-join-port")
-"""Dkron reads the first, and its manual names the second."""
+"""Dkron, the scheduler that dkronpy replaces, reads the first annotation, but its manual names the second."""
 
 
 class _ContainerPort(msgspec.Struct, rename="camel"):
@@ -52,7 +51,7 @@ class _ListedPod(msgspec.Struct):
     status: _PodStatus
 
     @property
-    def ready(self) -> bool:
+    def is_ready(self) -> bool:
         return all(condition.status == "True" for condition in self.status.conditions if condition.type == "Ready")
 
 
@@ -61,14 +60,15 @@ class _PodList(msgspec.Struct):
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
     namespace = lookup["namespace"]
     selectors = {"labelSelector": lookup["label_selector"], "fieldSelector": lookup["field_selector"]}
     try:
-        async with Cluster(*find_access(lookup["kubeconfig"], "add kubeconfig=FILE")) as cluster:
-            path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods"
-            pods = msgspec.convert(await cluster.call("GET", path, None, patience=0, **selectors), _PodList).items
-    except ApiError as error:
+        async with KubernetesClient(find_access(lookup["kubeconfig"], "add kubeconfig=FILE")) as client:
+            listing = await client.call("GET", resource_path(namespace, "pods"), None, retry_seconds=0, **selectors)
+            pods = msgspec.convert(listing, _PodList).items
+    except KubernetesAccessError as error:
+        raise DiscoveryError(str(error)) from error
+    except KubernetesError as error:
         fixes = {
             400: "check label_selector and field_selector",
             401: "renew the credentials",
@@ -77,26 +77,26 @@ async def find(lookup: Lookup) -> list[Endpoint]:
         raise DiscoveryError(f"{error}: {fixes.get(error.status, 'check the address of the API server')}") from error
     except msgspec.DecodeError as error:
         raise DiscoveryError(f"the answer is no list of pods ({error}): check the address of the API server") from error
-    return _endpoints(pods, on_host=lookup.on("host_network"))
+    return _select_endpoints(pods, on_host=lookup.on("host_network"))
 
 
-def _endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[Endpoint]:
-    """Return those of the pods that are ready. If none is, return those that run: new servers only become ready once
-    they have found each other."""
+def _select_endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[Endpoint]:
+    """Return the endpoints of the ready pods. If no pod is ready, use the running pods, because new servers only become
+    ready once they have found each other."""
     running = [pod for pod in pods if pod.status.phase == "Running"]
     endpoints: list[Endpoint] = []
-    for pod in [pod for pod in running if pod.ready] or running:
-        host, port = pod.status.host_ip if on_host else pod.status.pod_ip, _port(pod, on_host=on_host)
+    for pod in [pod for pod in running if pod.is_ready] or running:
+        host, port = pod.status.host_ip if on_host else pod.status.pod_ip, _find_port(pod, on_host=on_host)
         if host and port is not None:
             endpoints.append(Endpoint(host, port))
     return endpoints
 
 
-def _port(pod: _ListedPod, *, on_host: bool) -> int | None:
+def _find_port(pod: _ListedPod, *, on_host: bool) -> int | None:
     """Return the port whose name or number is in the pod's annotation: 0 without one, None if there is no such port."""
-    wanted = next(filter(None, map(pod.metadata.annotations.get, _PORT_ANNOTATIONS)), "0")
+    annotation = next(filter(None, map(pod.metadata.annotations.get, _PORT_ANNOTATIONS)), "0")
     for container in pod.spec.containers:
         for port in container.ports:
-            if port.name == wanted and (number := port.host_port if on_host else port.container_port):
+            if port.name == annotation and (number := port.host_port if on_host else port.container_port):
                 return number
-    return int(wanted) if wanted.isdecimal() and int(wanted) <= 65535 else None
+    return int(annotation) if annotation.isdecimal() and int(annotation) <= 65535 else None

@@ -1,7 +1,7 @@
-"""Reads lines such as `provider=k8s label_selector="app=dkron,role=server"`, in the syntax of go-discover.
+"""Parses the entries of the setting `retry-join` that ask a provider for the nodes to join, such as `provider=k8s
+label_selector="app=dkron"`. The syntax is that of go-discover, the library that Dkron uses.
 
-Any part of a mistyped line may be a secret, so messages only repeat names that are known, and values of known options.
-"""
+Any part of a mistyped line may be a secret, so messages only repeat known names, and the values of known options."""
 
 from __future__ import annotations
 
@@ -15,34 +15,36 @@ from dkronpy.cluster.discovery.providers import PROVIDERS, SECRETS, Lookup
 from dkronpy.core.values.scalars import as_switch
 from dkronpy.core.values.units import parse_duration
 
-_QUOTED: Final = r'"(?:\\.|[^"\\])*"'
-_CSV: Final = r'"(?P<csv>(?:[^"]|"")*)"'
-_ENTRY: Final = re.compile(rf"\s*{_CSV}\s*(?=,|\Z)|(?:{_QUOTED}|='[^']*'|[^,])+")
-_OPTION: Final = re.compile(
-    rf"""\s*(?P<name>[\w.-]+)\s*=(?:\s*(?P<double>{_QUOTED})|\s*'(?P<single>[^']*)'|(?P<bare>[^\s"]\S*|\s+[^\s"=]+))"""
-    r"(?=\s|\Z)"
+_QUOTED_PATTERN: Final = r'"(?:\\.|[^"\\])*"'
+_CSV_FIELD_PATTERN: Final = r'"(?P<csv>(?:[^"]|"")*)"'
+_ENTRY_PATTERN: Final = re.compile(rf"\s*{_CSV_FIELD_PATTERN}\s*(?=,|\Z)|(?:{_QUOTED_PATTERN}|='[^']*'|[^,])+")
+_OPTION_PATTERN: Final = re.compile(
+    r"\s*(?P<name>[\w.-]+)\s*="
+    rf"""(?:\s*(?P<double>{_QUOTED_PATTERN})|\s*'(?P<single>[^']*)'|(?P<bare>[^\s"]\S*|\s+[^\s"=]+))(?=\s|\Z)"""
 )
-_FORM: Final = 'write NAME=VALUE or NAME="VALUE" with blanks between the options, and \\" or \\\\ inside quotes'
-_SERVICE: Final = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){0,3}\.?")
+_SYNTAX_HINT: Final = 'write NAME=VALUE or NAME="VALUE" with blanks between the options, and \\" or \\\\ inside quotes'
+_SERVICE_PATTERN: Final = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){0,3}\.?")
 
 
 def is_line(text: str) -> bool:
-    """Whether an entry is meant for a provider: no address has an equals sign."""
+    """Return whether an entry is a provider's line. A plain address never has an equals sign."""
     return "=" in text
 
 
 def entries(text: str) -> list[str]:
-    """Split a flag or variable at the commas outside quotes. Dkron reads flags as CSV, so its Helm chart puts the line
-    in quotes and doubles those inside. Docker keeps the quotes around a whole variable."""
-    if text[:1] == text[-1:] == '"' and not re.match(rf"{_CSV}\s*(,|\Z)", text):
+    """Split a flag or an environment variable at the commas outside quotes. Dkron reads flags as CSV, so its Helm chart
+    quotes a line and doubles the quotes in it. Docker may leave quotes around a variable's whole value."""
+    if text[:1] == text[-1:] == '"' and not re.match(rf"{_CSV_FIELD_PATTERN}\s*(,|\Z)", text):
         text = text[1:-1]
-    return [match[0] if match["csv"] is None else match["csv"].replace('""', '"') for match in _ENTRY.finditer(text)]
+    return [
+        match[0] if match["csv"] is None else match["csv"].replace('""', '"') for match in _ENTRY_PATTERN.finditer(text)
+    ]
 
 
 def parse_line(line: str) -> Lookup:
-    """Raises ValueError."""
-    given = _options(line)
-    provider = given.pop("provider", None)
+    """Parse and validate a provider's line. Raises ValueError."""
+    options = _parse_options(line)
+    provider = options.pop("provider", None)
     if provider is None:
         raise ValueError('a line has no provider: write provider=NAME OPTION="VALUE", with quotes around any commas')
     if provider not in PROVIDERS:
@@ -51,23 +53,22 @@ def parse_line(line: str) -> Lookup:
             f"provider={name} is not supported: use one of {', '.join(PROVIDERS)}, or write a DNS name that has the "
             "addresses of the servers"
         )
-    known = {name: value for name, value in given.items() if name in PROVIDERS[provider].names}
-    warnings = tuple(f"provider={provider}: {warning}" for warning in _warnings(provider, given))
+    known = {name: value for name, value in options.items() if name in PROVIDERS[provider].names}
+    warnings = tuple(f"provider={provider}: {warning}" for warning in _find_warnings(provider, options))
     lookup = Lookup(provider, known, warnings)
-    if problems := [f"provider={provider}: {problem}" for problem in _problems(lookup)]:
+    if problems := [f"provider={provider}: {problem}" for problem in _find_problems(lookup)]:
         raise ValueError("\n".join(problems))
     return lookup
 
 
-def _options(line: str) -> dict[str, str]:
-    """Raises ValueError."""
+def _parse_options(line: str) -> dict[str, str]:
     options: dict[str, str] = {}
     line, position = line.strip(), 0
     while position < len(line):
-        match = _OPTION.match(line, position)
-        value = None if match is None else _value(match)
+        match = _OPTION_PATTERN.match(line, position)
+        value = None if match is None else _unquote(match)
         if match is None or value is None or not value.isprintable():
-            raise ValueError(f"option {len(options) + 1} of a provider's line can't be read: {_FORM}")
+            raise ValueError(f"option {len(options) + 1} of a provider's line can't be read: {_SYNTAX_HINT}")
         if match["name"] in options:
             raise ValueError(
                 f"option {len(options) + 1} of a provider's line is given twice: remove it, or put a comma between "
@@ -77,8 +78,8 @@ def _options(line: str) -> dict[str, str]:
     return options
 
 
-def _value(match: re.Match[str]) -> str | None:
-    """Return None if it has an unknown escape."""
+def _unquote(match: re.Match[str]) -> str | None:
+    """Return an option's value without its quotes, or None if it has an unknown escape sequence."""
     if match["double"] is None:
         return match["bare"].strip() if match["single"] is None else match["single"]
     try:
@@ -87,23 +88,24 @@ def _value(match: re.Match[str]) -> str | None:
         return None
 
 
-def _warnings(provider: str, given: dict[str, str]) -> Iterator[str]:
-    """Yield what go-discover overlooks, too."""
-    known, before = PROVIDERS[provider], ""
-    for name, value in given.items():
+def _find_warnings(provider: str, options: dict[str, str]) -> Iterator[str]:
+    """Yield warnings about unknown options and values. They aren't errors, because go-discover ignores them."""
+    known, previous = PROVIDERS[provider], ""
+    for name, value in options.items():
         if name not in known.names:
-            which = f"the option after {before}" if before in SECRETS else name
-            yield f"{which} is unknown and has no effect{_meant(name, known.names)}"
+            # An unknown name after a secret may be the rest of that secret, if the user forgot quotes.
+            label = f"the option after {previous}" if previous in SECRETS else name
+            yield f"{label} is unknown and has no effect{_suggest_name(name, known.names)}"
         elif value and (choices := known.choices.get(name)) and value not in choices:
             yield f"{name} must be one of {', '.join(choices)}: using {choices[0]}"
-        before = name
+        previous = name
 
 
-def _meant(wrong: str, names: Iterable[str]) -> str:
+def _suggest_name(wrong: str, names: Iterable[str]) -> str:
     return "".join(f" (did you mean {name}?)" for name in difflib.get_close_matches(wrong.lower(), names, n=1))
 
 
-def _problems(lookup: Lookup) -> Iterator[str]:
+def _find_problems(lookup: Lookup) -> Iterator[str]:
     for name in PROVIDERS[lookup.provider].required:
         if name not in lookup.options:
             yield f"{name} is missing: add {name}=VALUE"
@@ -112,17 +114,17 @@ def _problems(lookup: Lookup) -> Iterator[str]:
             yield f"{name} must be true or false"
     match lookup.provider:
         case "azure":
-            given = {name for name in ("tag_name", "tag_value", "resource_group", "vm_scale_set") if lookup[name]}
-            if given not in ({"tag_name", "tag_value"}, {"resource_group", "vm_scale_set"}):
+            options = {name for name in ("tag_name", "tag_value", "resource_group", "vm_scale_set") if lookup[name]}
+            if options not in ({"tag_name", "tag_value"}, {"resource_group", "vm_scale_set"}):
                 yield "write either tag_name and tag_value, or resource_group and vm_scale_set"
         case "mdns":
-            yield from _mdns_problems(lookup)
+            yield from _find_mdns_problems(lookup)
         case _:
             pass
 
 
-def _mdns_problems(lookup: Lookup) -> Iterator[str]:
-    if "service" in lookup.options and not _SERVICE.fullmatch(lookup["service"]):
+def _find_mdns_problems(lookup: Lookup) -> Iterator[str]:
+    if "service" in lookup.options and not _SERVICE_PATTERN.fullmatch(lookup["service"]):
         yield "service must be a name such as _dkron._tcp"
     if lookup["domain"].strip(".") != "local":
         yield "domain must be local: for another domain, write a DNS name that has the addresses of the servers"

@@ -1,4 +1,4 @@
-"""Finds the instances of a service by multicast DNS, and announces a server as one."""
+"""Finds the nodes to join by multicast DNS, and announces servers, for `provider=mdns` in the setting `retry-join`."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ from dkronpy.cluster.discovery.providers import DiscoveryError, Endpoint, Lookup
 
 
 async def find(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError."""
-    service = _service(lookup)
-    wanted = IPVersion.V4Only if not lookup.on("v6") else IPVersion.All if lookup.on("v4") else IPVersion.V6Only
-    async with _joined(InterfaceChoice.All, IPVersion.All if _has_ipv6() else IPVersion.V4Only) as mdns:
-        # Answers by multicast: of several processes on one machine, only one would get the others.
-        async with AsyncServiceBrowser(mdns.zeroconf, service, [_overlook], question_type=DNSQuestionType.QM):
+    service = _service_type(lookup)
+    ip_version = IPVersion.V4Only
+    if lookup.on("v6"):
+        ip_version = IPVersion.All if lookup.on("v4") else IPVersion.V6Only
+    async with _open_zeroconf(InterfaceChoice.All, IPVersion.All if _has_ipv6() else IPVersion.V4Only) as mdns:
+        # QM asks for multicast responses. A unicast response would reach only one of the processes on this machine.
+        async with AsyncServiceBrowser(mdns.zeroconf, service, [_ignore_event], question_type=DNSQuestionType.QM):
             await asyncio.sleep(lookup.listening)
         names = {each.alias for each in mdns.zeroconf.cache.entries_with_name(service) if isinstance(each, DNSPointer)}
         instances = await asyncio.gather(
@@ -31,20 +32,20 @@ async def find(lookup: Lookup) -> list[Endpoint]:
         Endpoint(host, instance.port or 0)
         for instance in instances
         if instance is not None
-        for host in instance.parsed_scoped_addresses(wanted)
+        for host in instance.parsed_scoped_addresses(ip_version)
     ]
 
 
 async def announce(lookup: Lookup, name: str, endpoint: Endpoint) -> None:
-    """Answer for a node until cancelled. Raises DiscoveryError."""
+    """Answer mDNS queries with this node's endpoint, until cancelled. Raises DiscoveryError."""
     address = ip_address(endpoint.host)
     # A node's name may be too long for a label, or have dots. The host's own name belongs to its mDNS daemon.
     label = f"{name.replace('.', '-')[:20]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
     # No other machine must hear of an address that only works on this one.
     interfaces = ["127.0.0.1"] if address.is_loopback else InterfaceChoice.All
     version = IPVersion.V4Only if address.is_loopback or address.version == 4 else IPVersion.V6Only
-    async with _joined(interfaces, version) as mdns:
-        service = _service(lookup)
+    async with _open_zeroconf(interfaces, version) as mdns:
+        service = _service_type(lookup)
         instance = AsyncServiceInfo(
             service, f"{label}.{service}", endpoint.port, addresses=[address.packed], server=f"{label}.local."
         )
@@ -52,11 +53,11 @@ async def announce(lookup: Lookup, name: str, endpoint: Endpoint) -> None:
         await asyncio.Event().wait()
 
 
-def _overlook(**_: object) -> None:
-    """The browser only reports services whose names begin with an underscore, but its cache has all."""
+def _ignore_event(**_: object) -> None:
+    """Ignore the browser's events. They only cover names that begin with an underscore, so `find` reads the cache."""
 
 
-def _service(lookup: Lookup) -> str:
+def _service_type(lookup: Lookup) -> str:
     return f"{lookup['service'].strip('.')}.local."
 
 
@@ -65,7 +66,7 @@ def _has_ipv6() -> bool:
 
 
 @asynccontextmanager
-async def _joined(interfaces: InterfaceChoice | list[str], version: IPVersion) -> AsyncGenerator[AsyncZeroconf]:
+async def _open_zeroconf(interfaces: InterfaceChoice | list[str], version: IPVersion) -> AsyncGenerator[AsyncZeroconf]:
     """Listen on the port of mDNS. Raises DiscoveryError."""
     try:
         async with AsyncZeroconf(interfaces, ip_version=version) as mdns:

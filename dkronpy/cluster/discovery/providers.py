@@ -1,4 +1,5 @@
-"""The providers and their options, which have the names and defaults of go-discover."""
+"""Lists the providers, such as AWS, that a node can ask for the nodes to join. Their options in the setting
+`retry-join` have the same names and defaults as in HashiCorp's library go-discover."""
 
 from __future__ import annotations
 
@@ -9,18 +10,17 @@ from typing import Final, NamedTuple
 from dkronpy.core.values.scalars import as_switch
 from dkronpy.core.values.units import SECOND, parse_duration
 
-_PATIENCE: Final = 20.0
-"""Seconds that a provider has for its answer."""
+_QUERY_TIMEOUT_SECONDS: Final = 20.0
 SECRETS: Final = frozenset({"access_key_id", "secret_access_key", "session_token", "api_token"})
 """The options whose values are never shown."""
 
 
 class DiscoveryError(Exception):
-    """A provider names no nodes. The message says how to fix it."""
+    """A provider could not be queried. The message says how to fix that."""
 
 
 class Endpoint(NamedTuple):
-    """Where a node's gossip listens. Port 0: the provider doesn't know it."""
+    """The address at which a node accepts new members. The port is 0 if the provider doesn't know it."""
 
     host: str
     port: int = 0
@@ -31,15 +31,15 @@ class Endpoint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ProviderOptions:
-    """What a line may say to a provider."""
+    """The options that one provider accepts."""
 
     required: tuple[str, ...] = ()
     optional: tuple[str, ...] = ()
     defaults: Mapping[str, str] = field(default_factory=dict[str, str])
     choices: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
-    """The first value is the default, and also stands in for an unknown one."""
+    """The allowed values of some options. The first value is the default, and also replaces an unknown value."""
     extra: str = ""
-    """The extra of the package that installs its library."""
+    """The pip extra of dkronpy that installs the provider's library."""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -82,41 +82,41 @@ PROVIDERS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
-    """A question to a provider. Its text has no secrets."""
+    """A parsed `provider=…` entry. Its `str` and `repr` leave out secrets."""
 
     provider: str
     options: dict[str, str] = field(repr=False)
     warnings: tuple[str, ...] = ()
-    """What has no effect in its line."""
+    """Messages about options that have no effect."""
 
     def __getitem__(self, name: str) -> str:
         """Return an option's value, its default, or an empty text."""
-        known, value = PROVIDERS[self.provider], self.options.get(name, "")
-        if choices := known.choices.get(name):
+        accepted, value = PROVIDERS[self.provider], self.options.get(name, "")
+        if choices := accepted.choices.get(name):
             return value if value in choices else choices[0]
-        return value or known.defaults.get(name, "")
+        return value or accepted.defaults.get(name, "")
 
     def __str__(self) -> str:
         shown = (f"{name}={value}" for name, value in self.options.items() if name not in SECRETS)
         return " ".join((f"provider={self.provider}", *shown))
 
     def on(self, name: str) -> bool:
-        """Whether a switch is on."""
+        """Return whether a boolean option is true."""
         return as_switch(self[name]) is True
 
     @property
     def listening(self) -> float:
-        """Seconds during which it collects answers."""
+        """How long to collect responses. Only mDNS has this option."""
         return parse_duration(self["timeout"] or "0") / SECOND
 
     @property
     def time_limit(self) -> float:
-        """Seconds after which it has failed."""
-        return self.listening + _PATIENCE
+        return self.listening + _QUERY_TIMEOUT_SECONDS
 
     def without_secrets(self, text: str) -> str:
-        """Return a message of the provider, which may repeat what it was sent."""
+        """Remove the secret options from a provider's error message, which may quote the request."""
         secrets = [value for name, value in self.options.items() if name in SECRETS and value]
+        # Longer secrets come first, because one secret may contain another.
         for secret in sorted(secrets, key=len, reverse=True):
             text = text.replace(secret, "…")
         return text

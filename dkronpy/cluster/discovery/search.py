@@ -1,7 +1,7 @@
-"""The agent's side: asks a provider, and announces a server.
+"""Asks a provider, such as AWS, for the nodes that this node should join, and announces a server by multicast DNS.
 
-Each question gets a process of its own. The libraries of the clouds would hold up the event loop while they load, stay
-in the agent's memory, and write credentials to its debug log."""
+Each query runs in a child process. In the node's main process, the cloud libraries would block the event loop while
+they load, stay in memory, and write credentials to the debug log."""
 
 from __future__ import annotations
 
@@ -15,55 +15,58 @@ import msgspec
 
 from dkronpy.cluster.discovery.providers import PROVIDERS, DiscoveryError, Endpoint, Lookup
 from dkronpy.runner.child import run_child
-from dkronpy.util.logs import FirstFailure
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 
 class Inquiry(msgspec.Struct, frozen=True):
-    """What the process reads."""
+    """The input of the child process."""
 
     lookup: Lookup
     directory: str
-    """Where relative paths begin."""
+    """The directory against which relative paths are resolved."""
 
 
 class ProviderSearch:
-    """Asks one provider again and again. Only logs what differs from the time before."""
+    """Queries one provider at each attempt to join, and logs the outcome only when it changes."""
 
     def __init__(self, lookup: Lookup) -> None:
         self._lookup = lookup
-        self._said = ""
+        self._last_message = ""
 
     async def endpoints(self) -> list[Endpoint]:
-        """Return the nodes that the provider names now; none if it fails."""
+        """Return the nodes that the provider lists now, or an empty list if the query fails."""
         try:
-            endpoints = sorted(set(await _ask(self._lookup)))
+            endpoints = sorted(set(await _query(self._lookup)))
         except (DiscoveryError, OSError) as error:
-            self._say(logging.WARNING, f"failed, and is asked again: {self._lookup.without_secrets(str(error))}")
+            self._log_change(logging.WARNING, f"failed, and is asked again: {self._lookup.without_secrets(str(error))}")
             return []
         if endpoints:
-            self._say(logging.INFO, f"names {', '.join(map(str, endpoints))}")
+            self._log_change(logging.INFO, f"names {', '.join(map(str, endpoints))}")
         else:
-            self._say(logging.WARNING, "names no node, and is asked again: start the servers, or check its options")
+            self._log_change(
+                logging.WARNING, "names no node, and is asked again: start the servers, or check its options"
+            )
         return endpoints
 
-    def _say(self, level: int, text: str) -> None:
-        log.log(logging.DEBUG if text == self._said else level, "retry-join: %s %s", self._lookup, text)
-        self._said = text
+    def _log_change(self, level: int, text: str) -> None:
+        log.log(logging.DEBUG if text == self._last_message else level, "retry-join: %s %s", self._lookup, text)
+        self._last_message = text
 
 
-async def _ask(lookup: Lookup) -> list[Endpoint]:
-    """Raises DiscoveryError and OSError."""
-    inquiry = msgspec.msgpack.encode(Inquiry(lookup, f"/proc/{os.getpid()}/cwd"))  # exists even if it is deleted
+async def _query(lookup: Lookup) -> list[Endpoint]:
+    """Run the query in a child process. Raises DiscoveryError and OSError."""
+    # The link in /proc works even if the working directory has been deleted.
+    request = msgspec.msgpack.encode(Inquiry(lookup, f"/proc/{os.getpid()}/cwd"))
     try:
         async with asyncio.timeout(lookup.time_limit):
-            process = await run_child("dkronpy.cluster.discovery", given=inquiry, stderr=asyncio.subprocess.PIPE)
+            process = await run_child("dkronpy.cluster.discovery", given=request, stderr=asyncio.subprocess.PIPE)
     except TimeoutError:
         raise DiscoveryError(f"no answer within {lookup.time_limit:g} s: check the network and any proxy") from None
     if process.returncode:
-        last = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        raise DiscoveryError(last or f"its process ended with exit code {process.returncode}")
+        last_line = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise DiscoveryError(last_line or f"its process ended with exit code {process.returncode}")
     return msgspec.json.decode(process.stdout, type=list[Endpoint])
 
 
@@ -77,12 +80,11 @@ def provider_module(lookup: Lookup) -> Any:
 
 
 async def announce(lookup: Lookup, name: str, endpoint: Endpoint, interval: float) -> None:
-    """Answer the questions of `provider=mdns` until cancelled. After a failure, try again every `interval` seconds."""
-    failures = FirstFailure(log)
-    while True:
-        try:
-            mdns = await asyncio.to_thread(provider_module, lookup)
-            await mdns.announce(lookup, name, endpoint)
-        except DiscoveryError as error:
-            failures.failed("retry-join: %s can't announce this server, and tries again: %s", lookup, error)
-        await asyncio.sleep(interval)
+    """Answer other nodes' mDNS queries until cancelled. After a failure, try again every `interval` seconds."""
+
+    async def serve() -> None:
+        mdns = await asyncio.to_thread(provider_module, lookup)
+        await mdns.announce(lookup, name, endpoint)
+
+    warning = f"retry-join: {lookup} can't announce this server, and tries again"
+    await run_periodically(serve, interval, retry_on=DiscoveryError, warning=warning)

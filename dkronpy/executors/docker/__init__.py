@@ -1,1 +1,1 @@
-"""The `docker` executor: runs containers, by the API of Docker's engine or Podman's."""
+"""The `docker` executor runs a job as a container, through the HTTP API of Docker or Podman."""

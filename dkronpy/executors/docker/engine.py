@@ -1,4 +1,4 @@
-"""The engine of Docker or Podman."""
+"""The `docker` executor's client for the HTTP API of a container *engine*: the daemon of Docker or Podman."""
 
 from __future__ import annotations
 
@@ -15,18 +15,14 @@ import msgspec
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.docker.options import Address
 
-# ---- The HTTP API of an engine, which Docker and Podman share.
-
-_NEWEST: Final = (1, 44)
-"""The newest version of the API that is used. Engines support several."""
-_CONNECT: Final = 10.0  # seconds
-_RETRY: Final = 1.0  # seconds
-_AWAY: Final = 300
-"""How long, in seconds, an engine may take to restart during a run."""
+_MAX_API_VERSION: Final = (1, 44)
+_CONNECT_TIMEOUT_SECONDS: Final = 10.0
+_RETRY_DELAY_SECONDS: Final = 1.0
+_RESTART_TIMEOUT_SECONDS: Final = 300
 
 
 class EngineError(Exception):
-    """The engine refuses a request, with this status of HTTP."""
+    """The engine refused a request. `status` is the HTTP status."""
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
@@ -38,7 +34,7 @@ class AwayError(EngineError):
 
 
 class Engine:
-    """A connection to an engine: `async with Engine(address) as engine`."""
+    """A connection to an engine: `async with EngineClient(address) as engine`."""
 
     def __init__(self, address: Address) -> None:
         self._url = address.url
@@ -47,16 +43,16 @@ class Engine:
             connector = aiohttp.UnixConnector(address.socket, force_close=True)
         else:
             connector = aiohttp.TCPConnector(ssl=address.tls or True, force_close=True)
-        timeout = aiohttp.ClientTimeout(total=None, connect=_CONNECT)
+        timeout = aiohttp.ClientTimeout(total=None, connect=_CONNECT_TIMEOUT_SECONDS)
         self._session = aiohttp.ClientSession(connector=connector, timeout=timeout)
-        self._where = address.socket or address.url
+        self._endpoint = address.socket or address.url
         self._version = ""
 
     async def __aenter__(self) -> Self:
         try:
             async with await self.open("GET", "/_ping") as response:
                 major, _, minor = response.headers.get("Api-Version", "1.41").partition(".")
-            self._version = "/v{}.{}".format(*min((int(major), int(minor)), _NEWEST))
+            self._version = "/v{}.{}".format(*min((int(major), int(minor)), _MAX_API_VERSION))
         except BaseException:
             await self._session.close()
             raise
@@ -74,18 +70,20 @@ class Engine:
         headers: Mapping[str, str] | None = None,
         **query: str | int,
     ) -> aiohttp.ClientResponse:
-        """Return the response as soon as it begins. Raises EngineError, also AwayError."""
-        sent = {"Content-Type": "application/json", **(headers or {})}
+        """Return the response as soon as it begins. Raises EngineError."""
+        all_headers = {"Content-Type": "application/json", **(headers or {})}
         data = None if body is None else msgspec.json.encode(body)
         url = f"{self._url}{self._version}{path}"
         try:
-            response = await self._session.request(method, url, params=query, data=data, headers=sent)
+            response = await self._session.request(method, url, params=query, data=data, headers=all_headers)
             if response.status < 400:
                 return response
             async with response:
-                raise EngineError(_message(await response.read()), response.status)
+                raise EngineError(_parse_error_message(await response.read()), response.status)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise AwayError(f"the engine at {self._where} does not answer: {error or type(error).__name__}") from error
+            raise AwayError(
+                f"the engine at {self._endpoint} does not answer: {error or type(error).__name__}"
+            ) from error
 
     async def call(self, method: str, path: str, body: object = None, **query: str | int) -> Any:
         """Return the response's JSON, None if it is empty. Raises EngineError."""
@@ -96,78 +94,80 @@ class Engine:
 
     @contextmanager
     def reading(self) -> Generator[None]:
-        """Raise AwayError if the engine stops in the middle of a response."""
+        """Raise EngineUnreachableError if the engine stops in the middle of a response."""
         try:
             yield
         except (aiohttp.ClientError, OSError) as error:
-            raise AwayError(f"the engine at {self._where} broke off its answer") from error
+            raise AwayError(f"the engine at {self._endpoint} broke off its answer") from error
 
     async def get_when_back(self, path: str) -> Any:
-        """Return the JSON at a path. Waits for an engine that is just restarting. Raises EngineError."""
-        limit = time.monotonic() + _AWAY
+        """Return the JSON at a path, and wait for the engine if it is restarting. Raises EngineError."""
+        deadline = time.monotonic() + _RESTART_TIMEOUT_SECONDS
         while True:
             try:
                 return await self.call("GET", path)
             except AwayError:
-                if time.monotonic() > limit:
+                if time.monotonic() > deadline:
                     raise
-            await asyncio.sleep(_RETRY)
+            await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
     async def insist(self, method: str, path: str, **query: str | int) -> None:
-        """Send a request that changes a container until the engine answers, or until this connection is closed. It may
-        come too late: then the container is gone or has ended. Raises EngineError."""
+        """Repeat a request that changes a container until the engine responds, or this client is closed. It is no error
+        if the container has ended or is gone by then. Raises EngineError."""
         while not self._session.closed:
             try:
                 await self.call(method, path, **query)
                 return
             except AwayError:
-                await asyncio.sleep(_RETRY)
+                await asyncio.sleep(_RETRY_DELAY_SECONDS)
             except EngineError as error:
                 if error.status in (404, 409) or "is not paused" in str(error):
                     return
                 raise
 
 
-def _message(body: bytes) -> str:
+def _parse_error_message(body: bytes) -> str:
     try:
         return str(msgspec.json.decode(body, type=dict[str, object]).get("message", ""))
     except msgspec.DecodeError:
         return body.decode(errors="replace").strip()
 
 
-# ---- What the engine's refusals mean for a job.
+# ---- Explains the engine's errors to the job's author.
 
 
-class _Known(NamedTuple):
+class _StartErrorHint(NamedTuple):
     pattern: str
     fix: str
     exit_code: int = 1
 
 
-_KNOWN: Final = (
-    _Known(r"bind source path does not exist|statfs", "create it on this node, or correct volumes"),
-    _Known(r"name .* is (already )?in use", "wait for that container or remove it, or leave out name"),
-    _Known(r"network .*not found", "create the network on this node, or correct network"),
-    _Known(r"unable to find (user|group)|no matching entries", "correct user"),
-    _Known(r"/bin/sh\W.*(not found|no such file)", "the image has no /bin/sh: use one that has, or remove shell", 127),
-    _Known(
+_START_ERROR_HINTS: Final = (
+    _StartErrorHint(r"bind source path does not exist|statfs", "create it on this node, or correct volumes"),
+    _StartErrorHint(r"name .* is (already )?in use", "wait for that container or remove it, or leave out name"),
+    _StartErrorHint(r"network .*not found", "create the network on this node, or correct network"),
+    _StartErrorHint(r"unable to find (user|group)|no matching entries", "correct user"),
+    _StartErrorHint(
+        r"/bin/sh\W.*(not found|no such file)", "the image has no /bin/sh: use one that has, or remove shell", 127
+    ),
+    _StartErrorHint(
         r"not found|no such file or directory",
         "correct command: its first item is the program, and each argument is an item of its own",
         127,
     ),
-    _Known(r"permission denied|is a directory", "correct command: the program must be executable", 126),
+    _StartErrorHint(r"permission denied|is a directory", "correct command: the program must be executable", 126),
 )
-_NOISE: Final = re.compile(
+_BOILERPLATE_PATTERN: Final = re.compile(
     r"^.*(?:unable to start container process|for attach|container create): |: unknown$|: OCI runtime attempted.*"
 )
 
 
 def explained(error: EngineError) -> Exception:
-    """Return why a container can't be created or started, with the fix."""
+    """Return an error that says why a container can't be created or started, and how to fix that."""
     if isinstance(error, AwayError):
         return error
-    text = _NOISE.sub("", str(error))
-    known = next((known for known in _KNOWN if re.search(known.pattern, text, re.IGNORECASE)), None)
-    if known is None:
-        return Failed(f"can't start the container: {text}")
-    return Failed(f"can't start the container: {text}: {known.fix}", known.exit_code)
+    text = _BOILERPLATE_PATTERN.sub("", str(error))
+    for hint in _START_ERROR_HINTS:
+        if re.search(hint.pattern, text, re.IGNORECASE):
+            return Failed(f"can't start the container: {text}: {hint.fix}", hint.exit_code)
+    return Failed(f"can't start the container: {text}")

@@ -1,4 +1,5 @@
-"""Runs containers."""
+"""The `docker` executor: creates a job's container, copies its output, and removes it. The *engine* is the daemon of
+Docker or Podman."""
 
 from __future__ import annotations
 
@@ -6,7 +7,6 @@ import asyncio
 import math
 import os
 import re
-import sys
 from contextlib import suppress
 from typing import Any, Final
 
@@ -14,6 +14,7 @@ import aiohttp
 import msgspec
 
 from dkronpy.core.values.units import format_size
+from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Context, Executor, Failed
 from dkronpy.executors.docker.engine import AwayError, Engine, EngineError, explained
 from dkronpy.executors.docker.images import provide
@@ -22,54 +23,53 @@ from dkronpy.executors.owner import is_gone, this_run
 
 # ---- The output of a container, as the engine sends it.
 
-_HEADER: Final = 8
-"""The bytes before each piece of output: which stream it is from, and in the last four its size."""
-_MANY: Final = 8 << 20
-"""The container is paused if more bytes of its output wait in memory."""
-_MOST: Final = 32 << 20
-"""No more is read then, because the engine can't pause."""
+_FRAME_HEADER_BYTES: Final = 8
+"""A frame's header names its stream, and has the frame's size in its last four bytes."""
+_PAUSE_THRESHOLD_BYTES: Final = 8 << 20
+"""The container is paused while more output than this waits in memory."""
+_MAX_BUFFERED_BYTES: Final = 32 << 20
+"""Reading stops at this limit, which is only reached if the engine can't pause the container."""
 
 
 class Frames:
-    """Takes the output out of the frames in which the engine wraps it. The data may be cut anywhere."""
+    """Extracts the output from the frames in which the engine wraps it. The data may be split at any byte."""
 
     def __init__(self) -> None:
         self._header = b""
-        self._left = 0
+        self._remaining = 0
         """The bytes of the current frame that are still to come."""
 
     def feed(self, data: bytes) -> bytes:
         """Return the output in the next piece of data."""
         pieces: list[bytes] = []
-        at = 0
-        while at < len(data):
-            if not self._left:
-                more = data[at : at + _HEADER - len(self._header)]
-                self._header += more
-                at += len(more)
-                if len(self._header) == _HEADER:
-                    self._left, self._header = int.from_bytes(self._header[4:]), b""
+        position = 0
+        while position < len(data):
+            if not self._remaining:
+                header_part = data[position : position + _FRAME_HEADER_BYTES - len(self._header)]
+                self._header += header_part
+                position += len(header_part)
+                if len(self._header) == _FRAME_HEADER_BYTES:
+                    self._remaining, self._header = int.from_bytes(self._header[4:]), b""
                 continue
-            pieces.append(data[at : at + self._left])
-            at += len(pieces[-1])
-            self._left -= len(pieces[-1])
+            pieces.append(data[position : position + self._remaining])
+            position += len(pieces[-1])
+            self._remaining -= len(pieces[-1])
         return b"".join(pieces)
 
 
 class OutputWriter:
-    """Writes to this process's output in the background: that may block, and the run must still be able to end."""
+    """Writes to standard output in a thread. A write may block, and the executor must still react to signals."""
 
     def __init__(self) -> None:
-        self._waiting = bytearray()
+        self._buffer = bytearray()
         self._task: asyncio.Task[None] | None = None
 
     @property
     def waiting(self) -> int:
-        """The bytes that nobody has begun to take."""
-        return len(self._waiting)
+        return len(self._buffer)
 
     def write(self, data: bytes) -> None:
-        self._waiting += data
+        self._buffer += data
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._write(), name="write")
 
@@ -79,35 +79,30 @@ class OutputWriter:
             await asyncio.shield(self._task)
 
     async def _write(self) -> None:
-        while self._waiting:
-            data, self._waiting = self._waiting, bytearray()
-            await asyncio.to_thread(_write, data)
-
-
-def _write(data: bytearray) -> None:
-    sys.stdout.buffer.write(data)
-    sys.stdout.buffer.flush()
+        while self._buffer:
+            data, self._buffer = self._buffer, bytearray()
+            await asyncio.to_thread(write_output, data)
 
 
 async def copy(output: aiohttp.ClientResponse, engine: Engine, path: str, *, framed: bool) -> None:
-    """Write the output of the container with this path in the API to this process's, until it ends.
+    """Copy a container's output to standard output until it ends. `path` is the container's path in the API.
 
-    If nobody takes the output, the container is paused. To read no further would not do: an engine drops what is unread
-    2 s after the container's end."""
+    If standard output blocks, the container is paused. It isn't enough to stop reading, because an engine drops unread
+    output 2 s after the container's end."""
     frames, writer = Frames(), OutputWriter()
-    held: asyncio.Task[None] | None = None
+    pausing: asyncio.Task[None] | None = None
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
-        if writer.waiting > _MANY and (held is None or held.done()):
-            held = asyncio.create_task(_hold(engine, path, writer), name="hold")
-        if writer.waiting > _MOST:
+        if writer.waiting > _PAUSE_THRESHOLD_BYTES and (pausing is None or pausing.done()):
+            pausing = asyncio.create_task(_pause_until_drained(engine, path, writer), name="hold")
+        if writer.waiting > _MAX_BUFFERED_BYTES:
             await writer.written()
     await writer.written()
-    if held is not None:
-        await held
+    if pausing is not None:
+        await pausing
 
 
-async def _hold(engine: Engine, path: str, writer: OutputWriter) -> None:
+async def _pause_until_drained(engine: Engine, path: str, writer: OutputWriter) -> None:
     """Pause a container until its output is written."""
     try:
         await engine.call("POST", f"{path}/pause")
@@ -118,27 +113,25 @@ async def _hold(engine: Engine, path: str, writer: OutputWriter) -> None:
     await engine.insist("POST", f"{path}/unpause")
 
 
-# ---- Removes containers whose runs ended without doing so: their processes were killed, or the machine was restarted.
-#
-# Labels say whose a container is.
+# ---- Labels identify the run that owns a container, so that the containers of killed runs can be removed.
 
-_SPOOL: Final = "dkron.spool"
-_MARK: Final = "dkron.mark"
+_SPOOL_LABEL: Final = "dkron.spool"
+_MARK_LABEL: Final = "dkron.mark"
 
 
 def labels(context: Context) -> dict[str, str]:
     """Return the labels of a run's container."""
     owner = this_run()
     named = {"dkron.job": context.job, "dkron.run": context.run_id, "dkron.node": context.node}
-    return {**named, _SPOOL: owner.spool, _MARK: owner.mark}
+    return {**named, _SPOOL_LABEL: owner.spool, _MARK_LABEL: owner.mark}
 
 
 async def remove_left_behind(engine: Engine) -> None:
-    """Remove what earlier runs of this node have left. Raises EngineError."""
-    filters = msgspec.json.encode({"label": [f"{_SPOOL}={this_run().spool}"]}).decode()
+    """Remove the containers whose runs on this node have no process any more. Raises EngineError."""
+    filters = msgspec.json.encode({"label": [f"{_SPOOL_LABEL}={this_run().spool}"]}).decode()
     containers = await engine.call("GET", "/containers/json", all="true", filters=filters)
-    left = [item["Id"] for item in containers if is_gone(item["Labels"][_MARK])]
-    await asyncio.gather(*(remove(engine, f"/containers/{container}") for container in left))
+    orphans = [item["Id"] for item in containers if is_gone(item["Labels"][_MARK_LABEL])]
+    await asyncio.gather(*(remove(engine, f"/containers/{container}") for container in orphans))
 
 
 async def remove(engine: Engine, path: str) -> None:
@@ -149,18 +142,15 @@ async def remove(engine: Engine, path: str) -> None:
 
 # ---- Runs a container and follows it to its end.
 
-_KILLED: Final = 137
-"""The exit code after SIGKILL."""
+_SIGKILL_EXIT_CODE: Final = 137
 
 
 class Docker(Executor[DockerOptions]):
     """Runs a container on the node, by Docker or Podman."""
 
-    def __init__(self, options: DockerOptions, context: Context) -> None:
-        super().__init__(options, context)
-        self._started: asyncio.Future[tuple[Engine, str]] | None = None
-        """The engine, and the container's path in its API. None until the image is there."""
-        self._ending = False
+    _started: asyncio.Future[tuple[Engine, str]] | None = None
+    """Resolves to the engine and the container's API path once the container runs. None while the image is pulled."""
+    _stopping = False
 
     @classmethod
     def missing(cls) -> str:
@@ -184,14 +174,14 @@ class Docker(Executor[DockerOptions]):
             await super().end(grace)
             return
         engine, path = await self._started
-        self._ending = True
+        self._stopping = True
         if grace:
             await engine.insist("POST", f"{path}/stop", t=math.ceil(grace))
         else:
             await engine.insist("POST", f"{path}/kill")
 
     async def _run(self, engine: Engine) -> int:
-        """Create the container, and remove it in the end."""
+        """Create, run and remove the container, and return its exit code."""
         self._started = asyncio.get_running_loop().create_future()
         context = self.context
         name = self.options.name or re.sub(r"[^a-zA-Z0-9_.-]", "-", f"dkron-{context.job}-{context.run_id}")
@@ -203,12 +193,12 @@ class Docker(Executor[DockerOptions]):
         try:
             output = await self._start(engine, path)
             self._started.set_result((engine, path))
-            return self._result(await self._follow(engine, path, output))
+            return self._get_exit_code(await self._follow(engine, path, output))
         finally:
             await remove(engine, path)
 
     async def _start(self, engine: Engine, path: str) -> aiohttp.ClientResponse:
-        """Start the container, and return its output from the first byte on."""
+        """Start the container, and return its output. Attaching comes first, so that no output is missed."""
         try:
             output = await _attach(engine, path)
             try:
@@ -233,16 +223,16 @@ class Docker(Executor[DockerOptions]):
             output = await _attach(engine, path)  # first, so that nothing is missing after the note
             print("dkron: the engine was restarted: some output may be missing here")
 
-    def _result(self, state: dict[str, Any]) -> int:
-        """Return the exit code. Raises Failed if the container was killed for its memory.
+    def _get_exit_code(self, state: dict[str, Any]) -> int:
+        """Return the exit code. Raises Failed if the container was killed for using too much memory.
 
-        The engine may never learn of that: it starts to listen for the kernel's notice after the container has started,
-        and may handle the container's end first."""
+        The engine may miss that: it only listens for the kernel's notice after the container has started, and may
+        handle the container's end first. So an unexpected SIGKILL is reported as a probable lack of memory."""
         code, limit = int(state["ExitCode"]), self.options.mem_limit
         used = f"more memory than its mem_limit of {format_size(limit)}" if limit else "too much memory"
         if code and state.get("OOMKilled"):
             raise Failed(f"a process was killed because the container used {used}", code)
-        if code == _KILLED and limit and not self._ending:
+        if code == _SIGKILL_EXIT_CODE and limit and not self._stopping:
             raise Failed(f"a process was killed, probably because the container used {used}", code)
         return code
 

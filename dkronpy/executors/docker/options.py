@@ -1,11 +1,11 @@
-"""The options of a container, and the address of its engine."""
+"""Defines the options of `docker` jobs, and finds the address of the *engine*, the daemon of Docker or Podman."""
 
 from __future__ import annotations
 
 import os
 import re
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal, NamedTuple
 from urllib.parse import urlsplit
@@ -15,17 +15,17 @@ from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Secret, Size
 from dkronpy.util.tls.outgoing import default_context
 
-# ---- Where the engine listens: what the clients of Docker and Podman use, too.
+# ---- The engine's address is found in the same way as by the commands `docker` and `podman`.
 
-_SYSTEM: Final = ("/var/run/docker.sock", "/run/podman/podman.sock")
-_OF_USER: Final = ("docker.sock", "podman/podman.sock")
+_SYSTEM_SOCKETS: Final = ("/var/run/docker.sock", "/run/podman/podman.sock")
+_ROOTLESS_SOCKETS: Final = ("docker.sock", "podman/podman.sock")
 """The sockets of engines that run without root, below the user's runtime directory."""
-_PORT: Final = 2375
+_PLAIN_PORT: Final = 2375
 _TLS_PORT: Final = 2376
 
 
 class Address(NamedTuple):
-    """`socket` is the path of a Unix socket, or empty."""
+    """Where an engine listens. `socket` is the path of a Unix socket, or empty for TCP."""
 
     url: str
     socket: str = ""
@@ -48,46 +48,39 @@ def find_address(host: str, environment: Mapping[str, str]) -> Address:
     """Return the engine's address. `host` comes first, then the environment, then the usual sockets.
 
     Raises ValueError that says what is missing."""
-    field, host = next(
-        ((name, value) for name, value in (("host", host), *_named(environment)) if value),
-        ("", ""),
-    )
+    field = "host"
     if not host:
-        usable, problem = _usual(environment)
-        if not usable:
-            raise ValueError(problem)
-        return Address("http://engine", usable)
+        field = "DOCKER_HOST" if environment.get("DOCKER_HOST") else "CONTAINER_HOST"
+        host = environment.get(field, "")
+    if not host:
+        return Address("http://engine", _find_default_socket(environment))
     check_host(field, host)
     if host.startswith("unix:"):
         path = urlsplit(host).path
-        if problem := _unusable(path):
+        if problem := _find_socket_problem(path):
             raise ValueError(f"{field}: {problem}")
         return Address("http://engine", path)
     secure = host.startswith("https:") or (host.startswith("tcp:") and bool(environment.get("DOCKER_TLS_VERIFY")))
     parts = urlsplit(host)
     url = f"http{'s' if secure else ''}://{parts.netloc.removesuffix(':')}"
     if parts.scheme == "tcp" and parts.port is None:
-        url += f":{_TLS_PORT if secure else _PORT}"
-    return Address(url, tls=_tls(environment) if secure else None)
+        url += f":{_TLS_PORT if secure else _PLAIN_PORT}"
+    return Address(url, tls=_load_tls_context(environment) if secure else None)
 
 
-def _named(environment: Mapping[str, str]) -> Sequence[tuple[str, str]]:
-    return [(name, environment.get(name, "")) for name in ("DOCKER_HOST", "CONTAINER_HOST")]
-
-
-def _usual(environment: Mapping[str, str]) -> tuple[str, str]:
-    """Return the first usual socket that can be used, or else why there is none."""
+def _find_default_socket(environment: Mapping[str, str]) -> str:
+    """Return the first default socket that can be used. Raises ValueError that says why there is none."""
     runtime = Path(environment.get("XDG_RUNTIME_DIR") or f"/run/user/{os.geteuid()}")
     problem = "it needs a socket of Docker or Podman: install one of them, or set DOCKER_HOST for the agent"
-    for path in (*_SYSTEM, *(str(runtime / name) for name in _OF_USER)):
-        if not (unusable := _unusable(path)):
-            return path, ""
+    for path in (*_SYSTEM_SOCKETS, *(str(runtime / name) for name in _ROOTLESS_SOCKETS)):
+        if not (unusable := _find_socket_problem(path)):
+            return path
         if os.path.exists(path):
             problem = unusable
-    return "", problem
+    raise ValueError(problem)
 
 
-def _unusable(path: str) -> str:
+def _find_socket_problem(path: str) -> str:
     if not os.path.exists(path):
         return f"there is no socket {path}: start the engine, or correct the path"
     if not os.access(path, os.R_OK | os.W_OK):
@@ -95,8 +88,8 @@ def _unusable(path: str) -> str:
     return ""
 
 
-def _tls(environment: Mapping[str, str]) -> ssl.SSLContext:
-    """Return what Docker's client would use: the files in DOCKER_CERT_PATH. Raises ValueError."""
+def _load_tls_context(environment: Mapping[str, str]) -> ssl.SSLContext:
+    """Return a TLS context from the files in DOCKER_CERT_PATH, as Docker's client does. Raises ValueError."""
     folder = Path(environment.get("DOCKER_CERT_PATH") or Path.home() / ".docker")
     try:
         context = default_context(folder / "ca.pem")
@@ -106,15 +99,15 @@ def _tls(environment: Mapping[str, str]) -> ssl.SSLContext:
     return context
 
 
-# ---- What a job says about its container, and how the engine's API says it.
+# ---- The job's options, and their translation to the engine's API.
 
-_NAME: Final = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+")
-_IMAGE: Final = re.compile(r"(?!.*:/)\w[\w.:/@-]*", re.ASCII)
-_LEAST_MEMORY: Final = 6 << 20
+_NAME_PATTERN: Final = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+")
+_IMAGE_PATTERN: Final = re.compile(r"(?!.*:/)\w[\w.:/@-]*", re.ASCII)
+_MIN_MEMORY_BYTES: Final = 6 << 20
 """Docker rejects less."""
-_PROPAGATIONS: Final = frozenset(("private", "rprivate", "shared", "rshared", "slave", "rslave"))
-_BIND_ONLY: Final = frozenset(("z", "Z", "U"))
-"""The options of a mount that the API only knows in its short form."""
+_PROPAGATION_OPTIONS: Final = frozenset(("private", "rprivate", "shared", "rshared", "slave", "rslave"))
+_BIND_ONLY_OPTIONS: Final = frozenset(("z", "Z", "U"))
+"""The API only accepts these mount options in the strings of `Binds`, and not in `Mounts`."""
 
 
 class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
@@ -144,65 +137,66 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     host: Annotated[str, "The engine: unix://PATH or tcp://HOST:PORT. Default: the node's."] = ""
 
     def __post_init__(self) -> None:
-        if _known(self.image) and not _IMAGE.fullmatch(self.image):
+        if _is_literal(self.image) and not _IMAGE_PATTERN.fullmatch(self.image):
             raise ValueError(f"image: {self.image[:80]!r} is not the name of an image: write one such as alpine:3.20")
         if self.shell and not self.command:
             raise ValueError("shell: has nothing to run: write command, or remove shell")
         if self.shell and self.entrypoint:
             raise ValueError("entrypoint: can't be combined with shell, which replaces it: begin the command with it")
-        for volume in filter(_known, self.volumes):
+        for volume in filter(_is_literal, self.volumes):
             mount(volume)
-        if 0 < self.mem_limit < _LEAST_MEMORY:
+        if 0 < self.mem_limit < _MIN_MEMORY_BYTES:
             raise ValueError("mem_limit: must be at least 6MB")
         for field in ("cpus", "pids_limit"):
             if getattr(self, field) < 0:
                 raise ValueError(f"{field}: must not be negative")
-        if self.name and _known(self.name) and not _NAME.fullmatch(self.name):
+        if self.name and _is_literal(self.name) and not _NAME_PATTERN.fullmatch(self.name):
             raise ValueError("name: must have at least two characters of a-z, A-Z, 0-9, '_', '.' and '-'")
         if bool(self.registry_user) != bool(self.registry_password):
             given, other = ("user", "password") if self.registry_user else ("password", "user")
             raise ValueError(f"registry_{other}: write it, too, or leave out registry_{given}")
-        if self.host and _known(self.host):
+        if self.host and _is_literal(self.host):
             check_host("host", self.host)
 
 
-def _known(text: str) -> bool:
+def _is_literal(text: str) -> bool:
     """Whether a text has no secret that is still to be filled in."""
     return "{{" not in text
 
 
 def mount(volume: str) -> dict[str, Any] | None:
-    """Return the mount that `SOURCE:TARGET[:OPTIONS]` means, None if the API only knows it in this form. Raises
-    ValueError."""
+    """Convert `SOURCE:TARGET[:OPTIONS]` to an entry of the API's `Mounts`. Return None if the text must go into `Binds`
+    instead. Raises ValueError."""
     source, _, rest = volume.partition(":")
     target, _, flags = rest.partition(":")
     options = set(filter(None, flags.split(",")))
     if not source or not target.startswith("/"):
         fix = "write SOURCE:TARGET, with the target's whole path, such as /srv/data:/data"
         raise ValueError(f"volumes: {volume[:80]!r} is not a mount: {fix}")
-    if unknown := options - {"ro", "rw", "nocopy"} - _PROPAGATIONS - _BIND_ONLY:
+    if unknown := options - {"ro", "rw", "nocopy"} - _PROPAGATION_OPTIONS - _BIND_ONLY_OPTIONS:
         raise ValueError(f"volumes: {volume[:80]!r} has an unknown option, {min(unknown)[:80]!r}: write ro or rw")
-    if options & _BIND_ONLY:
+    if options & _BIND_ONLY_OPTIONS:
         return None
     mount: dict[str, Any] = {"Source": source, "Target": target, "ReadOnly": "ro" in options}
     if not source.startswith("/"):
         return {"Type": "volume", **mount, "VolumeOptions": {"NoCopy": "nocopy" in options}}
-    propagation = next(iter(options & _PROPAGATIONS), "")
-    return {"Type": "bind", **mount} | ({"BindOptions": {"Propagation": propagation}} if propagation else {})
+    if propagations := options & _PROPAGATION_OPTIONS:
+        mount["BindOptions"] = {"Propagation": propagations.pop()}
+    return {"Type": "bind", **mount}
 
 
 def container(options: DockerOptions, env: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
-    """Return what the API needs to create the container."""
+    """Return the body of the request that creates the container."""
     mounts = {volume: mount(volume) for volume in options.volumes}
     host = {
-        "Binds": [volume for volume, found in mounts.items() if found is None],
-        "Mounts": [found for found in mounts.values() if found is not None],
+        "Binds": [volume for volume, entry in mounts.items() if entry is None],
+        "Mounts": [entry for entry in mounts.values() if entry is not None],
         "NetworkMode": options.network,
         "Memory": options.mem_limit,
         "NanoCpus": round(options.cpus * 1e9),
         "PidsLimit": options.pids_limit or None,
         "Init": options.init or None,
-        "LogConfig": {"Type": "none"},  # the run keeps the output
+        "LogConfig": {"Type": "none"},  # dkronpy stores the output itself
     }
     return {
         "Image": options.image,

@@ -1,4 +1,4 @@
-"""Sends requests to AWS with the node's credentials, and repeats them after passing errors."""
+"""Sends the `ecs` executor's requests to AWS with the node's credentials, and retries after transient errors."""
 
 from __future__ import annotations
 
@@ -16,41 +16,41 @@ from botocore import exceptions
 
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.ecs.options import Json
+from dkronpy.util.backoff import Backoff
 
 FIRST_PAUSE: Final = 0.25
-_LONGEST_PAUSE: Final = 10.0
-"""Seconds between two attempts."""
-_ERRORS: Final = (exceptions.BotoCoreError, exceptions.ClientError, aiohttp.ClientError, TimeoutError)
-_UNANSWERED: Final = (
+_MAX_RETRY_DELAY_SECONDS: Final = 10.0
+_REQUEST_ERRORS: Final = (exceptions.BotoCoreError, exceptions.ClientError, aiohttp.ClientError, TimeoutError)
+_NO_RESPONSE_ERRORS: Final = (
     *(exceptions.ConnectionError, exceptions.HTTPClientError, exceptions.CredentialRetrievalError),
     *(aiohttp.ClientError, TimeoutError),
 )
-_WRONG_CREDENTIALS: Final = ("UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException")
+_BAD_CREDENTIAL_CODES: Final = ("UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException")
 
 
 class AwsError(Exception):
     """A request has failed. `code` is AWS's name for the error; "" if there is no answer."""
 
-    def __init__(self, right: str, error: Exception) -> None:
+    def __init__(self, action: str, error: Exception) -> None:
         response = error.response if isinstance(error, exceptions.ClientError) else {}
         status: int = response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         self.code: str = response.get("Error", {}).get("Code", "")
-        self.unclear = status >= 500 or isinstance(error, _UNANSWERED)
+        self.unclear = status >= 500 or isinstance(error, _NO_RESPONSE_ERRORS)
         """Whether AWS may have carried out this request, or an earlier attempt."""
         self.passing = self.unclear or status == 429 or self.code.startswith("Throttling")
         """Whether the same request may work later."""
-        said = response.get("Error", {}).get("Message") or " ".join(str(error).split()) or type(error).__name__
+        message = response.get("Error", {}).get("Message") or " ".join(str(error).split()) or type(error).__name__
         if isinstance(error, exceptions.NoCredentialsError):
-            said = "this node has no credentials for AWS: give its machine a role, or its agent an access key"
-        elif self.code in _WRONG_CREDENTIALS:
-            said = f"{said.rstrip('.')}: correct or renew the node's credentials for AWS"
+            message = "this node has no credentials for AWS: give its machine a role, or its agent an access key"
+        elif self.code in _BAD_CREDENTIAL_CODES:
+            message = f"{message.rstrip('.')}: correct or renew the node's credentials for AWS"
         elif self.code == "AccessDeniedException":
-            said = f"{said.rstrip('.')}: give the node's credentials the rights in docs/executors.md"
-        super().__init__(f"{right}: {said}")
+            message = f"{message.rstrip('.')}: give the node's credentials the rights in docs/executors.md"
+        super().__init__(f"{action}: {message}")
 
 
 class Aws:
-    """The clients of a run: `async with Aws(region) as aws`. Raises Failed if there is no region."""
+    """Holds a run's clients for AWS, as an async context manager. Creating it raises Failed if there is no region."""
 
     def __init__(self, region: str) -> None:
         self._session = AioSession()
@@ -69,41 +69,42 @@ class Aws:
     async def __aexit__(self, *_: object) -> None:
         await self._resources.aclose()
 
-    async def call(self, right: str, request: Json, *, patience: float, region: str = "") -> Json:
-        """Send a request such as `ecs:RunTask`, and again for `patience` seconds while it may work later. Raises
-        AwsError."""
-        deadline, pause, unclear = time.monotonic() + patience, FIRST_PAUSE, False
+    async def call(self, action: str, request: Json, *, retry_seconds: float, region: str = "") -> Json:
+        """Call an action such as `ecs:RunTask`, and retry transient errors for `retry_seconds`. Raises AwsError."""
+        deadline = time.monotonic() + retry_seconds
+        backoff = Backoff(FIRST_PAUSE, _MAX_RETRY_DELAY_SECONDS)
+        ambiguous = False
         while True:
             try:
-                return await self._send(right, request, region or self.region)
+                return await self._send(action, request, region or self.region)
             except AwsError as error:
-                unclear = error.unclear = unclear or error.unclear
+                ambiguous = error.unclear = ambiguous or error.unclear
                 if not error.passing or time.monotonic() >= deadline:
                     raise
-            await asyncio.sleep(random.uniform(pause / 2, pause))  # the jobs of one fire don't all come back at once
-            pause = min(2 * pause, _LONGEST_PAUSE)
+            delay = backoff.next_delay()
+            await asyncio.sleep(random.uniform(delay / 2, delay))  # jitter keeps simultaneous jobs apart
 
-    async def shape(self, right: str) -> Any:
+    async def shape(self, action: str) -> Any:
         """Return botocore's description of a request's fields. Raises AwsError."""
-        service, _, operation = right.partition(":")
-        client = await self._client(service, self.region)
+        service, _, operation = action.partition(":")
+        client = await self._get_client(service, self.region)
         return client.meta.service_model.operation_model(operation).input_shape
 
-    async def _send(self, right: str, request: Json, region: str) -> Json:
-        service, _, operation = right.partition(":")
-        client = await self._client(service, region)
-        method = next(name for name, known in client.meta.method_to_api_mapping.items() if known == operation)
+    async def _send(self, action: str, request: Json, region: str) -> Json:
+        service, _, operation = action.partition(":")
+        client = await self._get_client(service, region)
+        method = next(name for name, api in client.meta.method_to_api_mapping.items() if api == operation)
         try:
             return await getattr(client, method)(**request)
-        except _ERRORS as error:
-            raise AwsError(right, error) from error
+        except _REQUEST_ERRORS as error:
+            raise AwsError(action, error) from error
 
-    async def _client(self, service: str, region: str) -> Any:
+    async def _get_client(self, service: str, region: str) -> Any:
         if (service, region) not in self._clients:
             config = AioConfig(connect_timeout=5, read_timeout=30, retries={"total_max_attempts": 1})
             try:
                 opening = self._session.create_client(service, region_name=region, config=config)
                 self._clients[service, region] = await self._resources.enter_async_context(opening)
-            except (*_ERRORS, ValueError) as error:
+            except (*_REQUEST_ERRORS, ValueError) as error:
                 raise AwsError(service, error) from error
         return self._clients[service, region]

@@ -1,4 +1,4 @@
-"""Finds or registers the task definition of a run."""
+"""Finds or registers the task definition in Amazon ECS that a job of the `ecs` executor runs."""
 
 from __future__ import annotations
 
@@ -10,63 +10,71 @@ import msgspec
 from dkronpy.executors.ecs.aws import Aws, AwsError
 from dkronpy.executors.ecs.options import EcsOptions, Json, read_definition
 
-_REGISTER: Final = "ecs:RegisterTaskDefinition"
-_DIGEST: Final = "dkronpy.definition"
-"""A label of the first container, which tells what a revision was registered from."""
+_REGISTER_ACTION: Final = "ecs:RegisterTaskDefinition"
+_DIGEST_LABEL: Final = "dkronpy.definition"
+"""This label on the first container holds a hash of the definition from which the revision was registered."""
 
 
-async def task_definition(aws: Aws, options: EcsOptions, patience: float) -> Json:
+async def task_definition(aws: Aws, options: EcsOptions, retry_seconds: float) -> Json:
     """Return the definition as ECS has it. A `taskdefBody` is only registered if it differs from the newest revision of
     its family. Raises AwsError."""
     if options.taskdef_name:
-        return await _described(aws, options.taskdef_name, patience)
-    body: Json = _fitted(read_definition(options.taskdef_body), await aws.shape(_REGISTER), "taskdefBody")
+        return await _fetch_definition(aws, options.taskdef_name, retry_seconds)
+    body: Json = _normalize(read_definition(options.taskdef_body), await aws.shape(_REGISTER_ACTION), "taskdefBody")
     containers: list[Json] = body["containerDefinitions"]
     unlogged = [container for container in containers if options.log_group and "logConfiguration" not in container]
     for container in unlogged:
-        where = {"awslogs-group": options.log_group, "awslogs-region": aws.region, "awslogs-stream-prefix": "dkron"}
-        container["logConfiguration"] = {"logDriver": "awslogs", "options": where}
+        log_options = {
+            "awslogs-group": options.log_group,
+            "awslogs-region": aws.region,
+            "awslogs-stream-prefix": "dkron",
+        }
+        container["logConfiguration"] = {"logDriver": "awslogs", "options": log_options}
     digest = hashlib.sha256(msgspec.json.encode(body, enc_hook=str, order="sorted")).hexdigest()
-    containers[0]["dockerLabels"] = {**containers[0].get("dockerLabels", {}), _DIGEST: digest}
+    containers[0]["dockerLabels"] = {**containers[0].get("dockerLabels", {}), _DIGEST_LABEL: digest}
     try:
-        newest = await _described(aws, body["family"], patience)
+        newest = await _fetch_definition(aws, body["family"], retry_seconds)
     except AwsError as error:
-        if error.code != "ClientException":  # which says that the family is new
+        if error.code != "ClientException":  # ECS returns this code for an unknown family
             raise
     else:
-        if newest["containerDefinitions"][0].get("dockerLabels", {}).get(_DIGEST) == digest:
+        if newest["containerDefinitions"][0].get("dockerLabels", {}).get(_DIGEST_LABEL) == digest:
             return newest
     if unlogged:
-        await _create_log_group(aws, options.log_group, patience)
-    return (await aws.call(_REGISTER, body, patience=patience))["taskDefinition"]
+        await _create_log_group(aws, options.log_group, retry_seconds)
+    return (await aws.call(_REGISTER_ACTION, body, retry_seconds=retry_seconds))["taskDefinition"]
 
 
-async def _described(aws: Aws, name: str, patience: float) -> Json:
-    return (await aws.call("ecs:DescribeTaskDefinition", {"taskDefinition": name}, patience=patience))["taskDefinition"]
+async def _fetch_definition(aws: Aws, name: str, retry_seconds: float) -> Json:
+    return (await aws.call("ecs:DescribeTaskDefinition", {"taskDefinition": name}, retry_seconds=retry_seconds))[
+        "taskDefinition"
+    ]
 
 
-async def _create_log_group(aws: Aws, name: str, patience: float) -> None:
+async def _create_log_group(aws: Aws, name: str, retry_seconds: float) -> None:
     try:
-        await aws.call("logs:CreateLogGroup", {"logGroupName": name}, patience=patience)
+        await aws.call("logs:CreateLogGroup", {"logGroupName": name}, retry_seconds=retry_seconds)
     except AwsError as error:
         if error.code != "ResourceAlreadyExistsException":
             print(f"dkron: the task only starts if the log group {name} exists: {error}")
 
 
-def _fitted(value: Any, shape: Any, path: str) -> Any:
-    """Return a value as botocore takes it. Definitions that Go programs read, or that come from AWS's console, have
-    names in any case, nulls, and fields that only answers have."""
+def _normalize(value: Any, shape: Any, path: str) -> Any:
+    """Convert a value so that it fits botocore's schema, `shape`. Definitions that were written for Go programs or
+    copied from AWS's console may have names in any case, nulls, and read-only fields."""
     if shape.type_name == "list" and isinstance(value, list):
-        return [_fitted(item, shape.member, f"{path}[{index}]") for index, item in enumerate(cast("list[Any]", value))]
+        return [
+            _normalize(item, shape.member, f"{path}[{index}]") for index, item in enumerate(cast("list[Any]", value))
+        ]
     if shape.type_name == "map" and isinstance(value, dict):
-        return {key: _fitted(item, shape.value, f"{path}.{key}") for key, item in cast("Json", value).items()}
+        return {key: _normalize(item, shape.value, f"{path}.{key}") for key, item in cast("Json", value).items()}
     if shape.type_name == "structure" and isinstance(value, dict):
         names: dict[str, str] = {name.lower(): name for name in shape.members}
-        given = {key: item for key, item in cast("Json", value).items() if item is not None}
-        if unknown := [key for key in given if key.lower() not in names]:
+        non_null = {key: item for key, item in cast("Json", value).items() if item is not None}
+        if unknown := [key for key in non_null if key.lower() not in names]:
             print(f"dkron: {path}: ignored, because a task definition can't set it: {', '.join(unknown)}")
-        known = {names[key.lower()]: item for key, item in given.items() if key not in unknown}
-        return {name: _fitted(item, shape.members[name], f"{path}.{name}") for name, item in known.items()}
+        known = {names[key.lower()]: item for key, item in non_null.items() if key not in unknown}
+        return {name: _normalize(item, shape.members[name], f"{path}.{name}") for name, item in known.items()}
     if shape.type_name == "string" and isinstance(value, int | float):  # as YAML reads `cpu: 256`
         return str(value).lower() if isinstance(value, bool) else str(value)
     return value

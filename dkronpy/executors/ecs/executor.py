@@ -1,10 +1,10 @@
-"""The executor, as servers and nodes know it."""
+"""The class of the `ecs` executor. Every node loads it, so the AWS library is only imported when a job runs."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.executors.contract import Context, Executor, missing_package
+from dkronpy.executors.contract import Executor, missing_package
 from dkronpy.executors.ecs.options import EcsOptions
 
 if TYPE_CHECKING:
@@ -14,9 +14,7 @@ if TYPE_CHECKING:
 class Ecs(Executor[EcsOptions]):
     """Runs a task in Amazon ECS, with the node's credentials."""
 
-    def __init__(self, options: EcsOptions, context: Context) -> None:
-        super().__init__(options, context)
-        self._running: EcsRun | None = None
+    _task_run: EcsRun | None = None
 
     @classmethod
     def missing(cls) -> str:
@@ -25,9 +23,9 @@ class Ecs(Executor[EcsOptions]):
     async def run(self) -> int:
         from dkronpy.executors.ecs.running import EcsRun
 
-        self._running = EcsRun(self.options, self.context)
-        return await self._running.exit_code()
+        self._task_run = EcsRun(self.options, self.context)
+        return await self._task_run.exit_code()
 
     async def end(self, grace: float) -> None:
-        if self._running is None or not self._running.stop(grace):
+        if self._task_run is None or not self._task_run.stop(grace):
             await super().end(grace)

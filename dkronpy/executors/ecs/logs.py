@@ -1,4 +1,4 @@
-"""Copies the log of a task's container from CloudWatch to the output."""
+"""Copies the logs of an ECS task's containers from CloudWatch to the job's output."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Final
 from dkronpy.executors.ecs.aws import Aws, AwsError
 from dkronpy.executors.ecs.options import Json
 
-_OVERLAP: Final = 10_000
-"""How far, in ms, each reading goes back before the newest line: CloudWatch may show a line later than newer ones."""
+_READ_OVERLAP_MS: Final = 10_000
+"""Each read begins this long before the newest line, because CloudWatch may show lines out of order."""
 
 
 def logs_of(aws: Aws, definition: Json) -> list[CloudWatchLog]:
@@ -19,7 +19,8 @@ def logs_of(aws: Aws, definition: Json) -> list[CloudWatchLog]:
 
 
 class CloudWatchLog:
-    """The log of one container. It is read by FilterLogEvents, the right that Dkron Pro's nodes have."""
+    """The log of one container. It is read with FilterLogEvents, because IAM policies written for Dkron Pro (which
+    dkronpy replaces) already allow that. With `named`, each line begins with the container's name."""
 
     def __init__(self, aws: Aws, container: Json, *, named: bool) -> None:
         self._aws = aws
@@ -27,31 +28,31 @@ class CloudWatchLog:
         self._options: dict[str, str] = container["logConfiguration"].get("options", {})
         self._prefix = f"[{self._name}] " if named else ""
         self._recent: dict[str, int] = {}
-        """The times of the lines that the next reading returns again, by their ids."""
-        self._since = 0
+        """The timestamps of printed events that the next read will return again, by event id."""
+        self._since_ms = 0
         self.problem = ""
-        """Why the last reading has failed."""
+        """Why the last read failed, or ""."""
 
-    async def copy(self, task: Json, patience: float) -> bool:
+    async def copy(self, task: Json, retry_seconds: float) -> bool:
         """Print the new lines, and return whether there were any."""
-        if not (stream := self._stream(task)):
+        if not (stream := self._find_stream_name(task)):
             return False
         group, region = self._options.get("awslogs-group", ""), self._options.get("awslogs-region", "")
-        request: Json = {"logGroupName": group, "logStreamNames": [stream], "startTime": self._since}
+        request: Json = {"logGroupName": group, "logStreamNames": [stream], "startTime": self._since_ms}
         self.problem, copied = "", False
         while True:
             try:
-                page = await self._aws.call("logs:FilterLogEvents", request, patience=patience, region=region)
+                page = await self._aws.call("logs:FilterLogEvents", request, retry_seconds=retry_seconds, region=region)
             except AwsError as error:
                 if error.code != "ResourceNotFoundException":  # the container has not started
                     self.problem = f"the log of container {self._name} can't be read to its end: {error}"
                 return copied
-            copied |= self._print(page["events"])
+            copied |= self._print_new(page["events"])
             if not page.get("nextToken"):
                 return copied
             request = {**request, "nextToken": page["nextToken"]}
 
-    def _stream(self, task: Json) -> str:
+    def _find_stream_name(self, task: Json) -> str:
         """Return the name of the container's stream; "" if it is not known yet."""
         if prefix := self._options.get("awslogs-stream-prefix"):
             return f"{prefix}/{self._name}/{task['taskArn'].rpartition('/')[2]}"
@@ -59,11 +60,11 @@ class CloudWatchLog:
             (each.get("runtimeId", "") for each in task.get("containers", ()) if each["name"] == self._name), ""
         )
 
-    def _print(self, events: list[Json]) -> bool:
+    def _print_new(self, events: list[Json]) -> bool:
         new = [event for event in events if event["eventId"] not in self._recent]
         for event in new:
             print(self._prefix + event["message"])
             self._recent[event["eventId"]] = event["timestamp"]
-            self._since = max(self._since, event["timestamp"] - _OVERLAP)
-        self._recent = {key: at for key, at in self._recent.items() if at >= self._since}
+            self._since_ms = max(self._since_ms, event["timestamp"] - _READ_OVERLAP_MS)
+        self._recent = {key: at for key, at in self._recent.items() if at >= self._since_ms}
         return bool(new)

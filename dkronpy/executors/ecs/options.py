@@ -1,4 +1,4 @@
-"""The options of a job. They have the names that Dkron Pro gives them."""
+"""Defines the options of `ecs` jobs. They are named as in the scheduler Dkron Pro, so that its jobs work unchanged."""
 
 from __future__ import annotations
 

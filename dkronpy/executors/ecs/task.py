@@ -1,4 +1,4 @@
-"""The request that starts a task, and what the task's end means for the run."""
+"""Builds the request that starts a job's task in Amazon ECS, and derives the job's result from the stopped task."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from dkronpy.core.options.shell import SH
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.ecs.options import EcsOptions, Json
 
-# ---- The request.
-
-_TAKES_SCRIPT: Final = re.compile(r".*sh(?: \S+)* -[a-z]*c")
+_SHELL_ENTRYPOINT_PATTERN: Final = re.compile(r".*sh(?: \S+)* -[a-z]*c")
 
 
 def run_request(options: EcsOptions, context: Context, definition: Json) -> Json:
     """Return the fields of RunTask that follow from the job. Raises Failed."""
-    container = _main_container(options, definition)
-    override: Json = {"name": container["name"], "environment": _environment(options, context, container)}
+    container = _find_main_container(options, definition)
+    override: Json = {"name": container["name"], "environment": _build_environment(options, context, container)}
     if options.overrides:
-        override["command"] = [*_shell(container), *options.overrides] if options.shell else list(options.overrides)
+        override["command"] = (
+            [*_shell_prefix(container), *options.overrides] if options.shell else list(options.overrides)
+        )
     request: Json = {
         "cluster": options.cluster,
         "taskDefinition": definition["taskDefinitionArn"],
@@ -40,13 +40,13 @@ def run_request(options: EcsOptions, context: Context, definition: Json) -> Json
     return request
 
 
-def _shell(container: Json) -> tuple[str, ...]:
-    """Return what comes before a script. ECS can't replace an entrypoint, which may be a shell already."""
+def _shell_prefix(container: Json) -> tuple[str, ...]:
+    """Return the arguments that precede a script. ECS can't replace an entrypoint, which may already be `sh -c`."""
     entrypoint: list[str] = container.get("entryPoint") or []
-    return () if _TAKES_SCRIPT.fullmatch(" ".join(entrypoint)) else SH
+    return () if _SHELL_ENTRYPOINT_PATTERN.fullmatch(" ".join(entrypoint)) else SH
 
 
-def _main_container(options: EcsOptions, definition: Json) -> Json:
+def _find_main_container(options: EcsOptions, definition: Json) -> Json:
     containers: dict[str, Json] = {container["name"]: container for container in definition["containerDefinitions"]}
     fix = f"write {' or '.join(containers)}"
     if not options.service:
@@ -58,45 +58,46 @@ def _main_container(options: EcsOptions, definition: Json) -> Json:
     return containers[options.service]
 
 
-def _environment(options: EcsOptions, context: Context, container: Json) -> list[Json]:
-    """Return the variables to add. The container's own replace those of the cluster, and are replaced by the job's and
-    the trigger's."""
-    own = {variable["name"] for key in ("environment", "secrets") for variable in container.get(key, ())}
-    kept = own - options.env.keys() - context.overrides.keys()
+def _build_environment(options: EcsOptions, context: Context, container: Json) -> list[Json]:
+    """Return the variables to add to a container. The job's and the trigger's variables override the container's own,
+    but dkronpy's cluster-wide variables don't."""
+    defined = {variable["name"] for key in ("environment", "secrets") for variable in container.get(key, ())}
+    kept = defined - options.env.keys() - context.overrides.keys()
     return [{"name": name, "value": text} for name, text in context.env.items() if name not in kept]
 
 
-# ---- The end.
+# ---- The result.
 
-_BY_ITSELF: Final = "EssentialContainerExited"
-_SIGNALLED: Final = (137, 143)
+_NORMAL_STOP_CODE: Final = "EssentialContainerExited"
+_SIGNAL_EXIT_CODES: Final = (137, 143)
 """The exit codes after KILL and TERM, with which ECS ends the other containers once an essential one has ended."""
 
 
 class TaskEnd(NamedTuple):
-    """How a task has ended. `problem` says what the exit code doesn't."""
+    """The result of a task. `problem` explains a failure if the exit code alone doesn't."""
 
     exit_code: int
     problem: str = ""
 
 
 def task_end(task: Json, definition: Json, service: str) -> TaskEnd:
-    """Return the end of a task that has stopped. Its essential containers count, and the one called `service`."""
+    """Return the result of a stopped task. Only its essential containers count, and the container named `service`."""
     optional = {each["name"] for each in definition["containerDefinitions"] if each.get("essential") is False}
     counted = {each["name"] for each in definition["containerDefinitions"]} - (optional - {service})
     containers: list[Json] = [each for each in task.get("containers", ()) if each["name"] in counted]
-    failed = sorted((each for each in containers if each.get("exitCode") != 0), key=_only_signalled)
-    by_itself = task.get("stopCode", _BY_ITSELF) == _BY_ITSELF
-    if by_itself and len(failed) < len(containers):
-        failed = [each for each in failed if each["name"] == service or not _only_signalled(each)]
+    failed = sorted((each for each in containers if each.get("exitCode") != 0), key=_was_stopped_by_ecs)
+    exited_normally = task.get("stopCode", _NORMAL_STOP_CODE) == _NORMAL_STOP_CODE
+    # One essential container has succeeded. The others don't count as failed if ECS has merely stopped them.
+    if exited_normally and len(failed) < len(containers):
+        failed = [each for each in failed if each["name"] == service or not _was_stopped_by_ecs(each)]
         if not failed:
             return TaskEnd(0)
     exit_code: int | None = next((each["exitCode"] for each in failed if "exitCode" in each), None)
     reasons = [f"container {each['name']}: {each['reason']}" for each in failed if each.get("reason")]
-    if not by_itself or exit_code is None:
+    if not exited_normally or exit_code is None:
         reasons.insert(0, f"ECS has stopped the task: {task.get('stoppedReason') or 'it gives no reason'}")
     return TaskEnd(exit_code or 1, "; ".join(reasons))
 
 
-def _only_signalled(container: Json) -> bool:
-    return container.get("exitCode") in _SIGNALLED and not container.get("reason")
+def _was_stopped_by_ecs(container: Json) -> bool:
+    return container.get("exitCode") in _SIGNAL_EXIT_CODES and not container.get("reason")

@@ -1,4 +1,4 @@
-"""Calls a method of a gRPC server."""
+"""Calls a method for the `grpc` executor. It gets the method's message types from the server's reflection service."""
 
 from __future__ import annotations
 
@@ -18,13 +18,11 @@ from dkronpy.core.values.go_pattern import found
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.grpc.options import GrpcOptions, metadata
 from dkronpy.util.tls.grpc import channel_credentials
-from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile
-
-# ---- Asks a gRPC server what its methods take and return, by its reflection service.
+from dkronpy.util.tls.outgoing import UnusableFile
 
 Metadata = tuple[tuple[str, str | bytes], ...]
 
-_PROTOCOL: Final = {
+_REFLECTION_SCHEMA: Final = {
     "name": "reflection.proto",
     "syntax": "proto3",
     "messageType": [
@@ -46,11 +44,11 @@ _PROTOCOL: Final = {
         },
     ],
 }
-"""The part of its messages that is needed here."""
+"""The needed part of reflection.proto. Declaring it here avoids a dependency on grpcio-reflection."""
 
 
 class UnknownError(Exception):
-    """The server does not know what it is asked for."""
+    """The server does not know the requested service, method or file."""
 
 
 class Reflection:
@@ -58,7 +56,7 @@ class Reflection:
 
     def __init__(self, channel: aio.Channel, version: str, metadata: Metadata) -> None:
         pool = DescriptorPool()
-        pool.Add(ParseDict(_PROTOCOL, FileDescriptorProto()))
+        pool.Add(ParseDict(_REFLECTION_SCHEMA, FileDescriptorProto()))
         self._request = GetMessageClass(pool.FindMessageTypeByName("Request"))
         self._metadata = metadata
         self._call: Any = channel.unary_unary(
@@ -67,18 +65,18 @@ class Reflection:
             response_deserializer=GetMessageClass(pool.FindMessageTypeByName("Response")).FromString,
         )
 
-    async def files(self, **wanted: str) -> dict[str, FileDescriptorProto]:
-        """Return a file by name. Raises UnknownError, AioRpcError."""
-        answer = await self._call(self._request(**wanted), metadata=self._metadata)
-        if not answer.files.file:
-            raise UnknownError(f"the server does not know {' '.join(wanted.values())}: {answer.error.message}")
-        files = map(FileDescriptorProto.FromString, answer.files.file)
+    async def files(self, **query: str) -> dict[str, FileDescriptorProto]:
+        """Return the .proto files that match a query, by name. Raises UnknownSymbolError and AioRpcError."""
+        response = await self._call(self._request(**query), metadata=self._metadata)
+        if not response.files.file:
+            raise UnknownError(f"the server does not know {' '.join(query.values())}: {response.error.message}")
+        files = map(FileDescriptorProto.FromString, response.files.file)
         return {file.name: file for file in files}
 
 
 async def find_method(channel: aio.Channel, service: str, name: str, metadata: Metadata) -> MethodDescriptor:
-    """Return a method with its types. Raises UnknownError; AioRpcError, with UNIMPLEMENTED if the server has no
-    reflection."""
+    """Return a method with its types. Raises UnknownSymbolError, or AioRpcError, whose code is UNIMPLEMENTED if the
+    server has no reflection service."""
     try:
         reflection = Reflection(channel, "v1", metadata)
         files = await reflection.files(file_containing_symbol=service)
@@ -87,24 +85,24 @@ async def find_method(channel: aio.Channel, service: str, name: str, metadata: M
             raise
         reflection = Reflection(channel, "v1alpha", metadata)  # differs in name only
         files = await reflection.files(file_containing_symbol=service)
-    while missing := {needed for file in files.values() for needed in file.dependency} - files.keys():
-        for needed in missing:
-            files[needed] = (await reflection.files(file_by_filename=needed))[needed]
-    methods = _pool(files).FindServiceByName(service).methods_by_name
+    while missing := {dependency for file in files.values() for dependency in file.dependency} - files.keys():
+        for dependency in missing:
+            files[dependency] = (await reflection.files(file_by_filename=dependency))[dependency]
+    methods = _build_pool(files).FindServiceByName(service).methods_by_name
     if name not in methods:
         raise UnknownError(f"{service} has no method {name}: write one of {', '.join(methods)}")
     return methods[name]
 
 
-def _pool(files: dict[str, FileDescriptorProto]) -> DescriptorPool:
-    """Return the types of some files. Each is added after those that it imports."""
+def _build_pool(files: dict[str, FileDescriptorProto]) -> DescriptorPool:
+    """Return a pool with the types in these files. A file can only be added after the files that it imports."""
     pool = DescriptorPool()
-    waiting = dict(files)
+    pending = dict(files)
 
     def add(name: str) -> None:
-        if file := waiting.pop(name, None):
-            for needed in file.dependency:
-                add(needed)
+        if file := pending.pop(name, None):
+            for dependency in file.dependency:
+                add(dependency)
             pool.Add(file)
 
     for name in files:
@@ -114,25 +112,24 @@ def _pool(files: dict[str, FileDescriptorProto]) -> DescriptorPool:
 
 # ---- Connects to the server and calls the method.
 
-_OPTIONS: Final = (
+_CHANNEL_OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
     ("grpc.enable_retries", 0),  # a call that the server may have carried out is not repeated
     ("grpc.max_receive_message_length", -1),
 )
 MAYBE: Final = "the server may have carried out the call"
-_BROKEN_OFF: Final = (StatusCode.CANCELLED, StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE)
-"""What a call also ends with if the connection breaks."""
-_ATTEMPT: Final = re.compile(r"failed to connect .* last error: \w+: \S+: ")
-"""What grpc writes before the reason why it can't connect."""
+_AMBIGUOUS_CODES: Final = (StatusCode.CANCELLED, StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE)
+"""A broken connection also causes these codes, so they don't show whether the server has run the call."""
+_CONNECT_PREFIX_PATTERN: Final = re.compile(r"failed to connect .* last error: \w+: \S+: ")
+"""Matches the text that the library puts before the reason why it can't connect."""
 
 
 def connect(server: str, options: GrpcOptions) -> aio.Channel:
     """Open a connection. Raises Failed."""
     if not options.tls:
-        return aio.insecure_channel(server, _OPTIONS)
-    files = TlsFiles(options.authorities or None, options.certificate or None, options.key or None)
+        return aio.insecure_channel(server, _CHANNEL_OPTIONS)
     try:
-        return aio.secure_channel(server, channel_credentials(server, files), _OPTIONS)
+        return aio.secure_channel(server, channel_credentials(server, options.tls_files), _CHANNEL_OPTIONS)
     except UnusableFile as error:
         raise Failed(str(error)) from None
 
@@ -146,7 +143,7 @@ async def described(
     except UnknownError as error:
         raise Failed(str(error)) from None
     except aio.AioRpcError as error:
-        reason = _ATTEMPT.sub("", error.details() or "")
+        reason = _CONNECT_PREFIX_PATTERN.sub("", error.details() or "")
         match error.code():
             case StatusCode.UNAVAILABLE:
                 raise Failed(f"no connection to {server}: {reason}") from None
@@ -157,7 +154,7 @@ async def described(
 
 
 async def call(channel: aio.Channel, method: MethodDescriptor, options: GrpcOptions) -> None:
-    """Call a method, and print what it returns. Raises Failed if that is not as expected."""
+    """Call a method, and print its responses. Raises Failed if the status or the body isn't what the job expects."""
     pool = method.containing_service.file.pool
     try:
         request = json_format.Parse(options.body or "{}", GetMessageClass(method.input_type)(), descriptor_pool=pool)
@@ -178,7 +175,7 @@ async def call(channel: aio.Channel, method: MethodDescriptor, options: GrpcOpti
     except aio.AioRpcError as error:
         code, reason = error.code(), error.details() or ""
     if code.value[0] != options.code:
-        unclear = f"; {MAYBE}" if code in _BROKEN_OFF else ""
-        raise Failed(f"the call ended with {code.name} ({code.value[0]}), expected {options.code}: {reason}{unclear}")
+        hint = f"; {MAYBE}" if code in _AMBIGUOUS_CODES else ""
+        raise Failed(f"the call ended with {code.name} ({code.value[0]}), expected {options.code}: {reason}{hint}")
     if not matches:
         raise Failed(f"the response does not match {options.pattern!r}")

@@ -1,4 +1,4 @@
-"""How a run goes."""
+"""The class of the `grpc` executor. Every node loads it, so the gRPC library is only imported when a job runs."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ class Grpc(Request[GrpcOptions]):
     """Calls a method of a gRPC server, which must have the reflection service."""
 
     async def send(self) -> None:
-        os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # it would log to the run's output
+        os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # or the library would log to the run's output
         from dkronpy.executors.grpc.call import MAYBE, call, connect, described
 
         match = URL.fullmatch(self.options.url)
         if match is None:
             raise Failed("url: is not HOST:PORT/PACKAGE.SERVICE/METHOD")
         server, service, name = match.groups()
+        # If the call times out or is stopped, `known` tells the user how far it got.
         self.known = f"no answer from {server}"
         async with connect(server, self.options) as channel:
             method = await described(channel, server, service, name, self.options)

@@ -1,4 +1,4 @@
-"""Its options."""
+"""Defines and validates the options of jobs that call a gRPC method."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from dkronpy.executors.publisher import TlsOptions
 from dkronpy.plugins.options import Duration
 
 URL: Final = re.compile(r"([^/]+)/(.+)[/.]([^/.]+)")
-"""Server, service and method."""
-_HEADER: Final = re.compile(r"\s*([0-9A-Za-z_.-]+)\s*:\s*([\x20-\x7e]*?)\s*")
+"""The groups are the server, the service and the method."""
+_HEADER_PATTERN: Final = re.compile(r"\s*([0-9A-Za-z_.-]+)\s*:\s*([\x20-\x7e]*?)\s*")
 
 
 class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
@@ -51,12 +51,12 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
 
 
 def metadata(headers: Iterable[str]) -> tuple[tuple[str, str | bytes], ...]:
-    """Read lines of metadata. Raises ValueError."""
-    return tuple(map(_header, headers))
+    """Parse "name: value" lines as gRPC metadata. Raises ValueError."""
+    return tuple(map(_parse_header, headers))
 
 
-def _header(line: str) -> tuple[str, str | bytes]:
-    header = _HEADER.fullmatch(line)
+def _parse_header(line: str) -> tuple[str, str | bytes]:
+    header = _HEADER_PATTERN.fullmatch(line)
     if header is None:
         raise ValueError(f'headers: {line[:80]!r} is not metadata: write "name: value", in ASCII')
     name, value = header[1].lower(), header[2]

@@ -1,60 +1,25 @@
-"""The options of a job, its pod's template, and the agent's own account."""
+"""Defines the options of `kubernetes` jobs, and parses the template of their pod."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple, cast
 
 from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Duration, Size
 from dkronpy.util.files.documents import parse_one
-from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.kubernetes.objects import Object, object_at
 
-# ---- The service account of the agent's pod, with which Kubernetes lets it use the API server.
-
-FOLDER: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-"""Where each pod finds its token, the cluster's authority and its namespace. Kubernetes renews the files."""
-
-
-class Account:
-    """Raises ValueError that says what is missing."""
-
-    def __init__(self, environment: Mapping[str, str]) -> None:
-        host = environment.get("KUBERNETES_SERVICE_HOST", "")
-        if not host:
-            raise ValueError("the agent runs in no Kubernetes cluster: run it in a pod")
-        if not (FOLDER / "token").exists():
-            raise ValueError(
-                "the agent's pod has no token of a service account: set automountServiceAccountToken to true"
-            )
-        port = environment.get("KUBERNETES_SERVICE_PORT") or "443"
-        self.url = f"https://{join_host_port(host, port)}"
-        self.authority = FOLDER / "ca.crt"
-
-    @property
-    def token(self) -> str:
-        return (FOLDER / "token").read_text().strip()
-
-    @property
-    def namespace(self) -> str:
-        return (FOLDER / "namespace").read_text().strip()
-
-
-# ---- Reads what users write about a pod.
-
-Object = Mapping[str, Any]
-_OF_A_JOB: Final = frozenset(
+_GENERATED_LABELS: Final = frozenset(
     ("controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name")
 )
-"""Labels that Kubernetes sets for one Job. A template that was copied from another one has them."""
-_WITH_MODES: Final = frozenset(("configMap", "secret", "downwardAPI", "projected", "sources", "items"))
+"""Kubernetes sets these labels for one Job. They are dropped from templates, which may be copied from an old Job."""
+_KEYS_CONTAINING_MODES: Final = frozenset(("configMap", "secret", "downwardAPI", "projected", "sources", "items"))
 
 
 class Template(NamedTuple):
-    """`metadata` are the Job's labels and annotations."""
+    """A parsed template. `metadata` has the Job's labels and annotations, and `pod` is the pod's spec."""
 
     metadata: Object
     pod_metadata: Object
@@ -66,31 +31,33 @@ class Template(NamedTuple):
 
 def read_template(text: str) -> Template:
     """Read a Job, a pod template, or a pod's spec. Raises ValueError."""
-    found: object = parse_one(text)
-    if not isinstance(found, dict):
+    parsed: object = parse_one(text)
+    if not isinstance(parsed, dict):
         raise ValueError("must be an object: write a Job, a pod template or a pod's spec")
-    document = cast("Object", found)
+    document = cast("Object", parsed)
     kind = document.get("kind", "Job")
     if kind not in ("Job", "Pod"):
         raise ValueError(f"is a {str(kind)[:80]}: write a Job, a pod template or a pod's spec")
     if "containers" in document:
-        return Template({}, {}, _pod(document, "containers"))
-    metadata, spec = _object(document, "metadata"), _object(document, "spec")
+        return Template({}, {}, _parse_pod_spec(document, "containers"))
+    metadata, spec = object_at(document, "metadata"), object_at(document, "spec")
     namespace = str(metadata.get("namespace") or "")
     if "template" not in spec:
-        return Template({}, _kept(metadata), _pod(spec, "spec.containers"), namespace)
+        return Template({}, _filter_metadata(metadata), _parse_pod_spec(spec, "spec.containers"), namespace)
     for field in ("completions", "parallelism"):
         if spec.get(field, 1) not in (1, None):
             raise ValueError(f"spec.{field}: must be 1, because each run has one pod: remove it")
     deadline: object = spec.get("activeDeadlineSeconds")
     if deadline is not None and (not isinstance(deadline, int) or deadline < 1):
         raise ValueError("spec.activeDeadlineSeconds: must be a whole number from 1")
-    template = _object(spec, "template")
-    pod = _pod(_object(template, "spec"), "spec.template.spec.containers")
-    return Template(_kept(metadata), _kept(_object(template, "metadata")), pod, namespace, deadline)
+    template = object_at(spec, "template")
+    pod = _parse_pod_spec(object_at(template, "spec"), "spec.template.spec.containers")
+    return Template(
+        _filter_metadata(metadata), _filter_metadata(object_at(template, "metadata")), pod, namespace, deadline
+    )
 
 
-def _pod(spec: Object, path: str) -> Object:
+def _parse_pod_spec(spec: Object, path: str) -> Object:
     containers: object = spec.get("containers")
     if not isinstance(containers, list) or not containers:
         raise ValueError(f"{path}: is missing: write at least one container")
@@ -98,13 +65,13 @@ def _pod(spec: Object, path: str) -> Object:
         for index, container in enumerate(cast("list[object]", spec.get(key) or [])):
             if not isinstance(container, dict) or not isinstance(cast("Object", container).get("name"), str):
                 raise ValueError(f"{path.replace('containers', key)}[{index}].name: is missing: write one")
-    return {**spec, "volumes": _with_modes(spec.get("volumes") or [])}
+    return {**spec, "volumes": _convert_modes(spec.get("volumes") or [])}
 
 
-def _with_modes(value: Any) -> Any:
-    """Return volumes with the modes of their files as numbers: Kubernetes reads 0440 as octal, as YAML 1.1 does."""
+def _convert_modes(value: Any) -> Any:
+    """Convert file modes such as "0440" in volumes to numbers. Kubernetes reads them as octal, as YAML 1.1 does."""
     if isinstance(value, list):
-        return [_with_modes(item) for item in cast("list[Any]", value)]
+        return [_convert_modes(item) for item in cast("list[Any]", value)]
     if not isinstance(value, dict):
         return value
     converted: dict[str, Any] = {}
@@ -112,27 +79,17 @@ def _with_modes(value: Any) -> Any:
         if key in ("mode", "defaultMode") and isinstance(item, str) and item[:1] == "0" and item.isdecimal():
             converted[key] = int(item, 8)
         else:
-            converted[key] = _with_modes(item) if key in _WITH_MODES else item
+            converted[key] = _convert_modes(item) if key in _KEYS_CONTAINING_MODES else item
     return converted
 
 
-def _kept(metadata: Object) -> Object:
-    labels = {name: text for name, text in _object(metadata, "labels").items() if name not in _OF_A_JOB}
-    return {"labels": labels, "annotations": _object(metadata, "annotations")}
+def _filter_metadata(metadata: Object) -> Object:
+    """Return the labels and annotations that a new Job or pod can take over."""
+    labels = {name: text for name, text in object_at(metadata, "labels").items() if name not in _GENERATED_LABELS}
+    return {"labels": labels, "annotations": object_at(metadata, "annotations")}
 
 
-def _object(source: Object, key: str) -> Object:
-    value: object = source.get(key)
-    if value is None:
-        return {}
-    if not isinstance(value, dict):
-        raise ValueError(f"{key}: must be an object")
-    return cast("Object", value)
-
-
-# ---- What a job says about its pod.
-
-_NAMESPACE: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+_NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
@@ -148,11 +105,11 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
     start_timeout: Annotated[Duration, "How long the pod may take to start: to find a node and pull its images."] = 600
 
     def __post_init__(self) -> None:
-        given = [name for name in ("image", "template", "template_file") if getattr(self, name)]
-        if not given:
+        sources = [name for name in ("image", "template", "template_file") if getattr(self, name)]
+        if not sources:
             raise ValueError("image: is empty: write an image, or a template")
-        if len(given) > 1:
-            raise ValueError(f"{given[1]}: can't be combined with {given[0]}: remove one of them")
+        if len(sources) > 1:
+            raise ValueError(f"{sources[1]}: can't be combined with {sources[0]}: remove one of them")
         if not self.image:
             for name in ("command", "mem_limit", "cpus"):
                 if getattr(self, name):
@@ -162,7 +119,7 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
         for name in ("mem_limit", "cpus"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name}: must not be negative")
-        if self.namespace and not secrets_in(self.namespace) and not _NAMESPACE.fullmatch(self.namespace):
+        if self.namespace and not secrets_in(self.namespace) and not _NAMESPACE_PATTERN.fullmatch(self.namespace):
             raise ValueError("namespace: must have at most 63 characters of a-z, 0-9 and '-'")
         if self.template and not secrets_in(self.template):
             try:

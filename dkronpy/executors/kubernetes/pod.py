@@ -1,27 +1,27 @@
-"""The status of a pod and of its Job, and the pod's output."""
+"""Interprets the status of a Kubernetes pod and of its Job, and copies the pod's logs, for the `kubernetes`
+executor."""
 
 from __future__ import annotations
 
 import asyncio
 import math
 import re
-import sys
 import time
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Iterable, Iterator
+from http import HTTPStatus
+from typing import Final, NamedTuple
 
 from dkronpy.core.values.times import parse_rfc3339, rfc3339
-from dkronpy.core.values.units import SECOND
-from dkronpy.executors.kubernetes.cluster import FORBIDDEN, MISSING, ApiError, Attempts, Cluster, read_lines
+from dkronpy.core.values.units import SECOND, TimeNs
+from dkronpy.executors._output import write_output
+from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError, KubernetesRetryPolicy, read_lines
+from dkronpy.util.kubernetes.objects import Object
 
-# ---- What the status of a pod and of its Job means for the run.
-
-Object = Mapping[str, Any]
-_STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))
-_HOPELESS: Final = frozenset(("InvalidImageName", "ErrImageNeverPull"))
-_IMAGE: Final = frozenset(
+_NORMAL_WAITING_REASONS: Final = frozenset(("", "ContainerCreating", "PodInitializing"))
+_PERMANENT_IMAGE_REASONS: Final = frozenset(("InvalidImageName", "ErrImageNeverPull"))
+_IMAGE_REASONS: Final = frozenset(
     (
-        *_HOPELESS,
+        *_PERMANENT_IMAGE_REASONS,
         "ErrImagePull",
         "ImagePullBackOff",
         "RegistryUnavailable",
@@ -29,19 +29,19 @@ _IMAGE: Final = frozenset(
         "SignatureValidationFailed",
     )
 )
-_PLAIN: Final = frozenset(("", "Completed", "Error"))
-_LAST_PHASES: Final = ("Succeeded", "Failed")
+_NORMAL_EXIT_REASONS: Final = frozenset(("", "Completed", "Error"))
+_FINAL_PHASES: Final = ("Succeeded", "Failed")
 
 
 class Trouble(NamedTuple):
-    """Why a pod does not start. It may still do so, unless it is `hopeless`."""
+    """The reason why a pod does not start. The pod may still start later, unless the problem `is_permanent`."""
 
     text: str
     hopeless: bool = False
 
 
 class End(NamedTuple):
-    """How a pod has ended. `problem` says what the exit code doesn't."""
+    """The result of a pod or Job. `problem` explains a failure if the exit code alone doesn't."""
 
     exit_code: int
     problem: str = ""
@@ -61,7 +61,6 @@ def started(pod: Object) -> list[str]:
 
 
 def ended(pod: Object) -> set[str]:
-    """Return the containers that have ended."""
     return {name for name, state in containers(pod) if "terminated" in state}
 
 
@@ -76,133 +75,137 @@ def is_pending(pod: Object) -> bool:
 
 
 def is_initializing(pod: Object) -> bool:
-    """Whether an init container is at work."""
     running = {name for name, state in containers(pod) if "running" in state} - sidecars(pod)
     return any(item["name"] in running for item in pod["spec"].get("initContainers") or ())
 
 
 def is_settled(pod: Object) -> bool:
-    """Whether a pod whose own containers have ended has its last phase, which is what its Job counts. It may never get
-    one if the cluster has added a container that goes on."""
-    going_on = {name for name, _ in containers(pod)} - ended(pod) - sidecars(pod)
-    return pod["status"].get("phase") in _LAST_PHASES or bool(going_on)
+    """For a pod whose own containers have ended, return whether to stop waiting. Its Job only counts it once it has a
+    final phase. But that phase may never come if the cluster has injected a container that keeps running."""
+    unfinished = {name for name, _ in containers(pod)} - ended(pod) - sidecars(pod)
+    return pod["status"].get("phase") in _FINAL_PHASES or bool(unfinished)
 
 
 def trouble(pod: Object) -> Trouble | None:
-    """Return why a pod does not start, None if it is about to."""
+    """Return why a pod does not start, or None if it is starting normally."""
     for condition in _conditions(pod):
         if condition.get("type") == "PodScheduled" and condition.get("status") == "False":
-            return Trouble(f"no node can take the pod: {_said(condition)}")
+            return Trouble(f"no node can take the pod: {_describe(condition)}")
     for name, state in containers(pod):
         waiting = state.get("waiting") or {}
         reason = waiting.get("reason") or ""
-        if reason in _IMAGE:
-            image = next((item["image"] for item in _specified(pod) if item["name"] == name), "")
-            return Trouble(f"the image {image} can't be pulled: {_said(waiting)}", reason in _HOPELESS)
-        if reason not in _STARTING:
-            return Trouble(f"container {name} can't start: {_said(waiting)}")
+        if reason in _IMAGE_REASONS:
+            image = next((item["image"] for item in list_container_specs(pod) if item["name"] == name), "")
+            return Trouble(
+                f"the image {image} can't be pulled: {_describe(waiting)}", reason in _PERMANENT_IMAGE_REASONS
+            )
+        if reason not in _NORMAL_WAITING_REASONS:
+            return Trouble(f"container {name} can't start: {_describe(waiting)}")
     return None
 
 
 def end(pod: Object, names: Iterable[str]) -> End | None:
-    """Return how a pod has ended, None if it has not. It has when all the containers `names` have; sidecars, and
-    others that the cluster may have added, need not."""
-    status, beside = pod.get("status") or {}, sidecars(pod)
-    if status.get("phase") not in _LAST_PHASES and not (ended(pod) | beside).issuperset(names):
+    """Return a pod's result, or None until the containers `names` have ended. Sidecars and containers that the cluster
+    has injected may still run."""
+    status, sidecar_names = pod.get("status") or {}, sidecars(pod)
+    if status.get("phase") not in _FINAL_PHASES and not (ended(pod) | sidecar_names).issuperset(names):
         return None
-    over = [(name, state["terminated"]) for name, state in containers(pod) if "terminated" in state]
-    failed = [(name, state) for name, state in over if state.get("exitCode") and name not in beside]
+    terminated = [(name, state["terminated"]) for name, state in containers(pod) if "terminated" in state]
+    failed = [(name, state) for name, state in terminated if state.get("exitCode") and name not in sidecar_names]
     if not failed:
-        return End(0) if status.get("phase") != "Failed" else End(1, f"the pod failed: {_said(status)}")
+        return End(0) if status.get("phase") != "Failed" else End(1, f"the pod failed: {_describe(status)}")
     name, state = min(failed, key=lambda item: item[1].get("finishedAt") or "")
     reasons = []
-    if state.get("reason", "") not in _PLAIN:
-        reasons.append(f"container {name}: {_said(state)}")
+    if state.get("reason", "") not in _NORMAL_EXIT_REASONS:
+        reasons.append(f"container {name}: {_describe(state)}")
     if status.get("reason"):
-        reasons.append(f"the pod failed: {_said(status)}")
+        reasons.append(f"the pod failed: {_describe(status)}")
     return End(state["exitCode"], "; ".join(reasons))
 
 
 def end_of_job(job: Object) -> End | None:
-    """Return how a Job has ended, None if it goes on. It names no problem if its pod has simply failed."""
+    """Return a Job's result, or None while it is active. `problem` is empty if the only cause is that its pod
+    failed."""
     for condition in _conditions(job):
         if condition.get("status") != "True":
             continue
         if condition["type"] in ("Complete", "SuccessCriteriaMet"):
             return End(0)
         if condition["type"] in ("Failed", "FailureTarget"):
-            simply = condition.get("reason") == "BackoffLimitExceeded"
-            return End(1, "" if simply else f"Kubernetes has ended the Job: {_said(condition)}")
+            pod_failed = condition.get("reason") == "BackoffLimitExceeded"
+            return End(1, "" if pod_failed else f"Kubernetes has ended the Job: {_describe(condition)}")
     return None
 
 
 def disruption(pod: Object) -> str:
     """Return why Kubernetes removes a pod, "" if it doesn't say so."""
-    return next((_said(condition) for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"), "")
+    return next(
+        (_describe(condition) for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"), ""
+    )
 
 
 def _conditions(pod_or_job: Object) -> Iterable[Object]:
     return (pod_or_job.get("status") or {}).get("conditions") or ()
 
 
-def _specified(pod: Object) -> Iterator[Object]:
+def list_container_specs(pod: Object) -> Iterator[Object]:
     for key in ("initContainers", "containers"):
         yield from pod["spec"].get(key) or ()
 
 
-def _said(status: Object) -> str:
+def _describe(status: Object) -> str:
     """Return the reason and the message of a status or condition."""
     return ": ".join(filter(None, (status.get("reason"), (status.get("message") or "").strip())))
 
 
-# ---- Copies the output of a container: live, whole lines, and each of them once, however often the connection breaks.
+# ---- Copies a container's log while it grows. Each line is copied once, however often the connection breaks.
 
-_PAUSE: Final = 0.2
-"""Seconds before the log is read on."""
-_PATIENCE: Final = 30
-"""How long, in seconds, the rest of the output may take to come once the container has ended."""
-_TIME: Final = re.compile(rb"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)")
+_RECONNECT_DELAY_SECONDS: Final = 0.2
+_FINAL_READ_TIMEOUT_SECONDS: Final = 30
+"""How long reading the rest of the log is retried after the container has ended."""
+_TIMESTAMP_PATTERN: Final = re.compile(rb"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)")
 
 
 class Position:
-    """How far a log has been read. Each of its lines begins with its time."""
+    """Tracks how far a log has been read, by the timestamp at the start of each line."""
 
     def __init__(self) -> None:
-        self._last = b""
-        """The time of the last line."""
-        self._same = 0
-        """How many lines with this time have been read."""
-        self._repeated = 0
-        """How many of them are still to come again; 0 once all lines are new."""
+        self._last_timestamp = b""
+        self._count = 0
+        """How many lines with the last timestamp have been read."""
+        self._to_skip = 0
+        """How many lines with the last timestamp must still be skipped after a reconnect."""
 
     def again(self) -> dict[str, str]:
-        """Return which part of the log to read next. It begins with lines that have been read: the API only takes whole
-        seconds."""
-        self._repeated = self._same
-        return {"sinceTime": rfc3339(_ns(self._last) // SECOND * SECOND)} if self._last else {}
+        """Return the query parameters for continuing the log. The API only accepts whole seconds, so the response will
+        begin with lines that have already been read."""
+        self._to_skip = self._count
+        return (
+            {"sinceTime": rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)} if self._last_timestamp else {}
+        )
 
     def new(self, line: bytes) -> bytes | None:
-        """Return the text of a line, None if it has been read."""
-        moment, _, text = line.partition(b" ")
-        if not _TIME.fullmatch(moment):
-            return line  # a message of the node about the log
-        if self._repeated:
-            if moment == self._last:
-                self._repeated -= 1
+        """Return a line without its timestamp, or None if the line has been read before."""
+        timestamp, _, text = line.partition(b" ")
+        if not _TIMESTAMP_PATTERN.fullmatch(timestamp):
+            return line  # an error message from the kubelet
+        if self._to_skip:
+            if timestamp == self._last_timestamp:
+                self._to_skip -= 1
                 return None
-            if _ns(moment) < _ns(self._last):
+            if _parse_time(timestamp) < _parse_time(self._last_timestamp):
                 return None
-            self._repeated = 0
-        self._same = self._same + 1 if moment == self._last else 1
-        self._last = moment
+            self._to_skip = 0
+        self._count = self._count + 1 if timestamp == self._last_timestamp else 1
+        self._last_timestamp = timestamp
         return text
 
 
 class ContainerLog:
     """The log of one container. `prefix` goes before each line."""
 
-    def __init__(self, cluster: Cluster, pod: str, container: str, prefix: str) -> None:
-        self._cluster = cluster
+    def __init__(self, client: KubernetesClient, pod: str, container: str, prefix: str) -> None:
+        self._client = client
         self._path = f"{pod}/log"
         self._container = container
         self._prefix = prefix.encode()
@@ -212,32 +215,33 @@ class ContainerLog:
 
     async def copy(self) -> None:
         """Copy the log until it is complete."""
-        limit, broken, rest, attempts = math.inf, False, b"", Attempts()
+        deadline, broken, rest, policy = math.inf, False, b"", KubernetesRetryPolicy()
         while True:
+            # This is checked before reading: only a read that began after the container's end has everything.
             complete = self.complete.is_set()
             if complete:
-                limit = min(limit, time.monotonic() + _PATIENCE)
+                deadline = min(deadline, time.monotonic() + _FINAL_READ_TIMEOUT_SECONDS)
             try:
                 rest = await self._read()
-                broken, attempts = False, Attempts()
-            except ApiError as error:
-                hopeless = not attempts.may_work(error)
-                if hopeless and error.status == FORBIDDEN:
+                broken, policy = False, KubernetesRetryPolicy()
+            except KubernetesError as error:
+                is_permanent = not policy.should_retry(error)
+                if is_permanent and error.status == HTTPStatus.FORBIDDEN:
                     raise
-                if error.status != MISSING or broken:  # else the pod went right after its end
+                if error.status != HTTPStatus.NOT_FOUND or broken:  # a 404 after a good read: the pod was cleaned up
                     broken = True
-                    if complete and (hopeless or time.monotonic() > limit):
+                    if complete and (is_permanent or time.monotonic() > deadline):
                         print(f"dkron: the rest of the output of container {self._container} is lost: {error}")
                         return
             if complete and not broken:
                 await self._write([rest + b"\n" if rest and self._prefix else rest])
                 return
-            await asyncio.sleep(_PAUSE)
+            await asyncio.sleep(_RECONNECT_DELAY_SECONDS)
 
     async def _read(self) -> bytes:
-        """Copy what is new, until the connection ends. Return the line that has no end yet. Raises ApiError."""
+        """Copy new lines until the connection ends, and return an unfinished last line. Raises KubernetesError."""
         query = {"container": self._container, "follow": "true", "timestamps": "true", **self._position.again()}
-        async with await self._cluster.open("GET", self._path, **query) as response:
+        async with await self._client.open("GET", self._path, **query) as response:
             async for lines in read_lines(response):
                 if lines[-1][-1:] != b"\n":
                     return lines[-1]
@@ -247,13 +251,9 @@ class ContainerLog:
     async def _write(self, lines: list[bytes]) -> None:
         new = [self._prefix + text for line in lines if line and (text := self._position.new(line)) is not None]
         if new:
-            await asyncio.to_thread(_write, b"".join(new))  # it may block: then the run can still be ended
+            # The write may block, and the executor must still react to signals.
+            await asyncio.to_thread(write_output, b"".join(new))
 
 
-def _write(data: bytes) -> None:
-    sys.stdout.buffer.write(data)
-    sys.stdout.buffer.flush()
-
-
-def _ns(moment: bytes) -> int:
-    return parse_rfc3339(moment.decode())
+def _parse_time(timestamp: bytes) -> TimeNs:
+    return parse_rfc3339(timestamp.decode())

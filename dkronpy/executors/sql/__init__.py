@@ -1,1 +1,1 @@
-"""The executor `sql`: statements on databases."""
+"""The `sql` executor runs a job as a statement on PostgreSQL, MySQL, MariaDB or SQLite."""

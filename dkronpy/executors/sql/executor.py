@@ -1,4 +1,4 @@
-"""The executor, its options, and what it does with a statement's answer."""
+"""The `sql` executor: runs a job's statement in a transaction, prints the rows, and checks the option `fail_if`."""
 
 from __future__ import annotations
 
@@ -17,17 +17,18 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 import msgspec
 
 from dkronpy.core.values.environment import secrets_in
+from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.executors.sql.transaction import UNCONFIRMED, Changed, Row, Rows, Transaction
 from dkronpy.plugins.options import Secret
 
 # ---- Writes rows as text.
 
-_ESCAPES: Final = str.maketrans({"\n": "\\n", "\r": "\\r", "\t": "\\t"})
+_CELL_ESCAPES: Final = str.maketrans({"\n": "\\n", "\r": "\\r", "\t": "\\t"})
 
 
 def text(value: Any) -> str:
-    """Return a value as people read it. Binary data is in hexadecimal."""
+    """Format a value as text. Binary data is written in hexadecimal."""
     match value:
         case None:
             return "NULL"
@@ -36,86 +37,84 @@ def text(value: Any) -> str:
         case bytes():
             return f"0x{value.hex()}"
         case list() | tuple() | dict():
-            return _JSON.encode(value).decode()
+            return _JSON_ENCODER.encode(value).decode()
         case _:
             return str(value)
 
 
-_JSON: Final = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
+_JSON_ENCODER: Final = msgspec.json.Encoder(decimal_format="number", enc_hook=str)
 
 
 class Format(ABC):
-    """Call `write` at least once, also without rows."""
+    """Formats rows as text. Call `write` at least once, even without rows, to get the header."""
 
     def __init__(self, columns: Sequence[str]) -> None:
         self._columns = columns
-        self._begun = False
+        self._header_written = False
 
     def write(self, rows: Sequence[Row]) -> str:
         """Return the text for the next rows."""
-        head = "" if self._begun else self._head(rows)
-        self._begun = True
-        return head + "".join(map(self._line, rows))
+        head = "" if self._header_written else self._format_header(rows)
+        self._header_written = True
+        return head + "".join(map(self._format_row, rows))
 
-    def _head(self, rows: Sequence[Row]) -> str:
-        """Return what comes before the first rows."""
-        del rows
+    def _format_header(self, rows: Sequence[Row]) -> str:
         return ""
 
     @abstractmethod
-    def _line(self, row: Row) -> str: ...
+    def _format_row(self, row: Row) -> str: ...
 
 
 class Table(Format):
-    """Aligned columns, as wide as the first rows need them."""
+    """Formats rows as aligned columns. The first batch of rows determines the widths."""
 
-    def _head(self, rows: Sequence[Row]) -> str:
-        cells = [[_cell(value) for value in row] for row in rows]
+    def _format_header(self, rows: Sequence[Row]) -> str:
+        cells = [[_format_cell(value) for value in row] for row in rows]
         self._widths = [max(map(len, column)) for column in zip(self._columns, *cells, strict=True)]
-        self._numbers = [
+        self._is_numeric = [
             bool(rows) and all(isinstance(row[n], int | float | Decimal | None) for row in rows)
             for n in range(len(self._columns))
         ]
-        return self._aligned(self._columns) + self._aligned(["-" * width for width in self._widths])
+        return self._align(self._columns) + self._align(["-" * width for width in self._widths])
 
-    def _line(self, row: Row) -> str:
-        return self._aligned([_cell(value) for value in row])
+    def _format_row(self, row: Row) -> str:
+        return self._align([_format_cell(value) for value in row])
 
-    def _aligned(self, cells: Sequence[str]) -> str:
+    def _align(self, cells: Sequence[str]) -> str:
         aligned = [
             cell.rjust(width) if number else cell.ljust(width)
-            for cell, width, number in zip(cells, self._widths, self._numbers, strict=True)
+            for cell, width, number in zip(cells, self._widths, self._is_numeric, strict=True)
         ]
         return "  ".join(aligned).rstrip() + "\n"
 
 
-def _cell(value: Any) -> str:
-    return text(value).translate(_ESCAPES)
+def _format_cell(value: Any) -> str:
+    return text(value).translate(_CELL_ESCAPES)
 
 
 class Csv(Format):
     """A line of names, then the rows. NULL is an empty field."""
 
-    def _head(self, rows: Sequence[Row]) -> str:
-        return self._fields(self._columns)
+    def _format_header(self, rows: Sequence[Row]) -> str:
+        return self._format_fields(self._columns)
 
-    def _line(self, row: Row) -> str:
-        return self._fields(["" if value is None else text(value) for value in row])
+    def _format_row(self, row: Row) -> str:
+        return self._format_fields(["" if value is None else text(value) for value in row])
 
-    def _fields(self, fields: Sequence[str]) -> str:
+    def _format_fields(self, fields: Sequence[str]) -> str:
         line = StringIO()
         csv.writer(line, lineterminator="\n").writerow(fields)
         return line.getvalue()
 
 
 class Json(Format):
-    """An object for each row."""
+    """Formats each row as a JSON object on one line."""
 
-    def _line(self, row: Row) -> str:
-        return _JSON.encode(dict(zip(self._columns, map(_plain, row), strict=True))).decode() + "\n"
+    def _format_row(self, row: Row) -> str:
+        return _JSON_ENCODER.encode(dict(zip(self._columns, map(_to_json_value, row), strict=True))).decode() + "\n"
 
 
-def _plain(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     """Return a value for JSON, which has neither binary data nor NaN."""
     special = isinstance(value, bytes) or (isinstance(value, Decimal) and not value.is_finite())
     return text(value) if special else value
@@ -126,9 +125,9 @@ FORMATS: Final[Mapping[str, type[Format]]] = {"table": Table, "csv": Csv, "json"
 
 # ---- The condition under which a result makes a run fail.
 
-_ROWS: Final = "rows"
-"""Stands for the number of rows, in place of a column."""
-_CONDITION: Final = re.compile(r"\s*([^=<>!]+?)\s*([=<>!]+)\s*(.+?)\s*", re.DOTALL)
+_ROW_COUNT_NAME: Final = "rows"
+"""In a condition, this name stands for the number of rows."""
+_CONDITION_PATTERN: Final = re.compile(r"\s*([^=<>!]+?)\s*([=<>!]+)\s*(.+?)\s*", re.DOTALL)
 _OPERATORS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
     "=": operator.eq,
     "==": operator.eq,
@@ -148,7 +147,7 @@ class Condition(NamedTuple):
 
     def met_by(self, value: Any) -> bool:
         """Compare a value as a number or else as text. As in SQL, NULL is neither more nor less than anything. Raises
-        Failed if the value must be a number and is none."""
+        Failed if the value must be a number and isn't."""
         compare = _OPERATORS[self.operator]
         if self.value is None:
             return compare(value is None, True)
@@ -156,7 +155,7 @@ class Condition(NamedTuple):
             return False
         if isinstance(self.value, str):
             return compare(text(value), self.value)
-        number = _number(str(int(value) if isinstance(value, bool) else value))
+        number = _parse_number(str(int(value) if isinstance(value, bool) else value))
         if number is None:
             raise Failed(f"fail_if: {self.column} is {text(value)[:80]!r}, which can't be compared with {self.value}")
         return compare(number, self.value)
@@ -164,7 +163,7 @@ class Condition(NamedTuple):
 
 def parse_condition(condition: str) -> Condition:
     """Read `COLUMN OPERATOR VALUE`. Raises ValueError."""
-    match = _CONDITION.fullmatch(condition)
+    match = _CONDITION_PATTERN.fullmatch(condition)
     if match is None or match[2] not in _OPERATORS or (match[3].lower() == "null" and match[2][0] in "<>"):
         raise ValueError(f"fail_if: {condition[:80]!r} is not a condition: write one such as rows > 0 or total < 100")
     column, sign, value = match.groups()
@@ -172,11 +171,11 @@ def parse_condition(condition: str) -> Condition:
         return Condition(column, sign, None)
     if value[0] == value[-1] and value[0] in "'\"" and len(value) > 1:
         return Condition(column, sign, value[1:-1])
-    number = _number(value)
+    number = _parse_number(value)
     return Condition(column, sign, value if number is None else number)
 
 
-def _number(text: str) -> Decimal | None:
+def _parse_number(text: str) -> Decimal | None:
     try:
         number = Decimal(text)
     except InvalidOperation:
@@ -185,37 +184,37 @@ def _number(text: str) -> Decimal | None:
 
 
 class Check:
-    """Applies a job's condition to an answer. Without one, every answer is fine."""
+    """Applies a job's `fail_if` condition to a statement's result. Without a condition, every result passes."""
 
     def __init__(self, condition: str, columns: Sequence[str] = ()) -> None:
-        """Raises Failed if the answer doesn't have the column."""
+        """Parse the condition. Raises Failed if the result lacks the column that it names."""
         self._condition = parse_condition(condition) if condition else None
-        self._place: int | None = None
+        self._column_index: int | None = None
         self._problem = ""
-        if self._condition is not None and (name := self._condition.column) != _ROWS:
+        if self._condition is not None and (name := self._condition.column) != _ROW_COUNT_NAME:
             names = [column.lower() for column in columns]
             if name.lower() not in names:
                 hint = f"the columns are {', '.join(columns)}" if columns else "the statement returns no rows"
                 raise Failed(f"fail_if: there is no column {name}: {hint}")
-            self._place = names.index(name.lower())
+            self._column_index = names.index(name.lower())
 
     def see(self, rows: Sequence[Row]) -> None:
         """Look for a row that meets the condition."""
-        if self._condition is None or self._place is None or self._problem:
+        if self._condition is None or self._column_index is None or self._problem:
             return
         for row in rows:
-            if self._condition.met_by(value := row[self._place]):
+            if self._condition.met_by(value := row[self._column_index]):
                 self._problem = f"fail_if: {self._condition.column} is {text(value)}"
                 return
 
     def result(self, count: int) -> str:
-        """Return what makes the run fail, once all of its `count` rows are known; "" if nothing does."""
-        if self._condition is not None and self._place is None and self._condition.met_by(count):
+        """Return why the run fails, or "". Call this after all `count` rows were scanned."""
+        if self._condition is not None and self._column_index is None and self._condition.met_by(count):
             return f"fail_if: rows is {count}"
         return self._problem
 
 
-# ---- What a job with the executor `sql` says.
+# ---- The job's options.
 
 DATABASES: Final = {
     "sqlite": "sqlite",
@@ -252,69 +251,68 @@ class SqlOptions(ExecutorOptions, frozen=True):
 
     @property
     def read_most(self) -> int:
-        """How many rows are read at most: one more than written, to know whether there are more. A condition is about
-        all rows."""
+        """The most rows to read. One more than the limit shows whether rows were left out. `fail_if` needs all rows."""
         return sys.maxsize if self.fail_if else self.limit + 1
 
 
-# ---- How a statement runs, and what becomes of its answer.
+# ---- The executor.
 
-_DRIVERS: Final = {"postgresql": "asyncpg", "mysql": "asyncmy"}
-_CHANGES: Final = re.compile(r"\b(?:insert|update|delete|merge|returning)\b", re.IGNORECASE)
-"""Marks statements for which a rollback is worth a line."""
+_DRIVER_PACKAGES: Final = {"postgresql": "asyncpg", "mysql": "asyncmy"}
+_WRITE_STATEMENT_PATTERN: Final = re.compile(r"\b(?:insert|update|delete|merge|returning)\b", re.IGNORECASE)
+"""Matches statements that may change data. Only their rollback is mentioned in the output."""
 
 
 class Sql(Executor[SqlOptions]):
     """Runs a statement on PostgreSQL, MySQL, MariaDB or SQLite, and writes its rows."""
 
     async def run(self) -> None:
-        async with self._transaction() as transaction:
+        async with self._open_transaction() as transaction:
             changed: Changed | None = None
             try:
-                answer = await transaction.execute(self.options.statement)
-                if isinstance(answer, Changed):
-                    changed = answer
-                await self._take(answer)
+                result = await transaction.execute(self.options.statement)
+                if isinstance(result, Changed):
+                    changed = result
+                await self._handle_result(result)
                 await transaction.commit()
             except BaseException:
-                if why := await transaction.abandon():
-                    if why != UNCONFIRMED:
-                        _report(changed)
-                    _print(f"dkron: changes may remain: {why}")
-                elif changed is not None or _CHANGES.search(self.options.statement):
+                if reason := await transaction.abandon():
+                    if reason != UNCONFIRMED:
+                        _print_change_count(changed)
+                    _print(f"dkron: changes may remain: {reason}")
+                elif changed is not None or _WRITE_STATEMENT_PATTERN.search(self.options.statement):
                     _print("dkron: rolled back: the database is as it was")
                 raise
-            _report(changed)
+            _print_change_count(changed)
 
-    async def _take(self, answer: Rows | Changed) -> None:
-        """Write the answer's rows. Raises Failed if it meets the job's condition."""
-        if isinstance(answer, Rows):
-            check = Check(self.options.fail_if, answer.columns)
-            count = await self._write(answer, check)
+    async def _handle_result(self, result: Rows | Changed) -> None:
+        """Print the result's rows. Raises Failed if the result meets the job's `fail_if` condition."""
+        if isinstance(result, Rows):
+            check = Check(self.options.fail_if, result.columns)
+            count = await self._print_rows(result, check)
         else:
-            check, count = Check(self.options.fail_if), answer.count or 0
+            check, count = Check(self.options.fail_if), result.count or 0
         if problem := check.result(count):
             raise Failed(problem)
 
-    def _transaction(self) -> AbstractAsyncContextManager[Transaction]:
+    def _open_transaction(self) -> AbstractAsyncContextManager[Transaction]:
         """Open the database."""
         name = DATABASES[self.options.url.partition(":")[0]]
-        if name in _DRIVERS and (missing := missing_package(_DRIVERS[name], name)):
+        if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
             raise Failed(missing)
         module = import_module(f"dkronpy.executors.sql.{name}")
         transaction: Callable[[SqlOptions], AbstractAsyncContextManager[Transaction]] = module.transaction
         return transaction(self.options)
 
-    async def _write(self, answer: Rows, check: Check) -> int:
+    async def _print_rows(self, result: Rows, check: Check) -> int:
         """Write the rows up to the limit, and return how many have been read."""
         limit = self.options.limit
-        output = FORMATS[self.options.format](answer.columns)
+        output = FORMATS[self.options.format](result.columns)
         count = 0
-        async for part in answer.parts:
+        async for batch in result.parts:
             if count < limit:
-                _print(output.write(part[: limit - count]), end="")
-            check.see(part)
-            count += len(part)
+                _print(output.write(batch[: limit - count]), end="")
+            check.see(batch)
+            count += len(batch)
             if count >= self.options.read_most:
                 break
         if not count:
@@ -324,11 +322,12 @@ class Sql(Executor[SqlOptions]):
         return count
 
 
-def _report(changed: Changed | None) -> None:
-    if changed is not None:
-        _print("done" if changed.count is None else f"{changed.count} row{'s'[: changed.count != 1]} changed")
+def _print_change_count(changed: Changed | None) -> None:
+    if changed is None:
+        return
+    noun = "row" if changed.count == 1 else "rows"
+    _print("done" if changed.count is None else f"{changed.count} {noun} changed")
 
 
 def _print(text: str, end: str = "\n") -> None:
-    sys.stdout.buffer.write((text + end).encode(errors="replace"))
-    sys.stdout.buffer.flush()
+    write_output((text + end).encode(errors="replace"))

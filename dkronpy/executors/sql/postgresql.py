@@ -1,4 +1,4 @@
-"""Statements on PostgreSQL."""
+"""Runs the statement of an `sql` job on PostgreSQL."""
 
 from __future__ import annotations
 
@@ -14,12 +14,11 @@ from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
 from dkronpy.util.tls.outgoing import reason
 
-_PATIENCE: Final = 30
-"""Seconds to connect, and to disconnect."""
-_SERVER: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)?")
-"""The server in a URL, unless it could be part of a password."""
-_ALONE: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTerminationError)
-"""What VACUUM and procedures with transactions of their own raise in a transaction."""
+_CONNECTION_TIMEOUT_SECONDS: Final = 30
+_SERVER_PATTERN: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)?")
+"""Finds the host and port in a URL. It doesn't match if a later @ shows that they could be part of a password."""
+_NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTerminationError)
+"""Inside a transaction, VACUUM and procedures that commit by themselves fail with these errors."""
 
 
 @asynccontextmanager
@@ -28,47 +27,48 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
     try:
         connection = await _connect(options)
         try:
-            changes = connection.transaction()
-            await changes.start()
-            yield _PostgresTransaction(connection, changes)
+            driver_transaction = connection.transaction()
+            await driver_transaction.start()
+            yield _PostgresTransaction(connection, driver_transaction)
         finally:
-            await connection.close(timeout=_PATIENCE)  # undoes what is not committed
-    except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, ValueError, OverflowError) as error:  # of the port
+            await connection.close(timeout=_CONNECTION_TIMEOUT_SECONDS)  # undoes what is not committed
+    # The OverflowError comes from a port number that is too large.
+    except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, ValueError, OverflowError) as error:
         raise failed("PostgreSQL", error) from error
 
 
 async def _connect(options: SqlOptions) -> asyncpg.Connection:
-    """Raises Failed with the server's name, which the driver leaves out, if there is no connection."""
+    """Connect to the server. The driver's errors lack the server's name, so raise Failed with that name."""
     try:
         return await asyncpg.connect(
             options.url,
             password=options.password or None,
-            timeout=_PATIENCE,
+            timeout=_CONNECTION_TIMEOUT_SECONDS,
             server_settings={"application_name": "dkronpy"},
         )
     except OSError as error:
-        server = _SERVER.fullmatch(options.url)
-        if server is None or isinstance(error, FileNotFoundError | PermissionError):  # of a certificate
+        server = _SERVER_PATTERN.fullmatch(options.url)
+        if server is None or isinstance(error, FileNotFoundError | PermissionError):  # a certificate file
             raise
-        why = f"no answer within {_PATIENCE} s" if isinstance(error, TimeoutError) else reason(error)
+        why = f"no answer within {_CONNECTION_TIMEOUT_SECONDS} s" if isinstance(error, TimeoutError) else reason(error)
         raise failed("PostgreSQL", f"no connection to {server[1]} ({why})") from error
 
 
 class _PostgresTransaction(Transaction):
-    def __init__(self, connection: asyncpg.Connection, changes: Changes) -> None:
+    def __init__(self, connection: asyncpg.Connection, driver_transaction: Changes) -> None:
         self._connection = connection
-        self._changes = changes
+        self._transaction = driver_transaction
 
     async def execute(self, statement: str) -> Rows | Changed:
         prepared = await self._connection.prepare(statement, name="")
         if columns := prepared.get_attributes():
-            return Rows([column.name for column in columns], _parts(prepared))
+            return Rows([column.name for column in columns], _fetch_batches(prepared))
         try:
             await prepared.fetch()
             status = prepared.get_statusmsg()
-        except _ALONE:
-            await self._changes.rollback()
-            self._lasting = ALONE
+        except _NEEDS_AUTOCOMMIT_ERRORS:
+            await self._transaction.rollback()
+            self._no_rollback_reason = ALONE
             status = await self._connection.execute(statement)
         count = status.rpartition(" ")[2]
         return Changed(int(count) if count.isdecimal() else None)
@@ -76,16 +76,16 @@ class _PostgresTransaction(Transaction):
     async def commit(self) -> None:
         if not self._connection.is_in_transaction():
             return
-        self._lasting = UNCONFIRMED
+        self._no_rollback_reason = UNCONFIRMED
         try:
-            await self._changes.commit()
+            await self._transaction.commit()
         except asyncpg.PostgresError as error:
-            if error.severity_en == "ERROR":  # a refusal, and not the end of the connection
-                self._lasting = ""
+            if error.severity_en == "ERROR":  # the server refused the commit, so nothing has changed
+                self._no_rollback_reason = ""
             raise
 
 
-async def _parts(prepared: asyncpg.PreparedStatement) -> AsyncIterator[Sequence[Row]]:
+async def _fetch_batches(prepared: asyncpg.PreparedStatement) -> AsyncIterator[Sequence[Row]]:
     cursor = await prepared.cursor()
-    while part := await cursor.fetch(AT_ONCE):
-        yield [tuple(row) for row in part]
+    while batch := await cursor.fetch(AT_ONCE):
+        yield [tuple(row) for row in batch]

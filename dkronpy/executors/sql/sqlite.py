@@ -1,4 +1,4 @@
-"""Statements on a file of SQLite."""
+"""Runs the statement of an `sql` job on an SQLite file."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import sqlite3
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
+from functools import partial
 from pathlib import Path
 from typing import Final, ParamSpec, TypeVar
 
@@ -13,8 +14,7 @@ from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
 
-_BUSY: Final = 10
-"""Seconds to wait for other writers."""
+_BUSY_TIMEOUT_SECONDS: Final = 10
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -41,15 +41,14 @@ def _open(name: str) -> sqlite3.Connection:
     if not path.is_file():
         raise Failed(f"{path} is not a file on this node")
     connection = sqlite3.connect(
-        f"{path.as_uri()}?mode=rw", uri=True, timeout=_BUSY, isolation_level=None, check_same_thread=False
+        f"{path.as_uri()}?mode=rw",
+        uri=True,
+        timeout=_BUSY_TIMEOUT_SECONDS,
+        isolation_level=None,
+        check_same_thread=False,
     )
-    connection.text_factory = _text
+    connection.text_factory = partial(bytes.decode, errors="replace")  # SQLite doesn't check that text is UTF-8
     return connection
-
-
-def _text(data: bytes) -> str:
-    """Read a text, which SQLite does not check."""
-    return data.decode(errors="replace")
 
 
 class _SqliteTransaction(Transaction):
@@ -57,39 +56,39 @@ class _SqliteTransaction(Transaction):
         self._connection = connection
         self._cursor = cursor
 
-    async def _call(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def _run_in_thread(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Do work in a thread. If the caller is cancelled, interrupt it and wait for its end."""
-        working = asyncio.create_task(asyncio.to_thread(work, *args, **kwargs))
+        task = asyncio.create_task(asyncio.to_thread(work, *args, **kwargs))
         try:
-            return await asyncio.shield(working)
+            return await asyncio.shield(task)
         except asyncio.CancelledError:
             self._connection.interrupt()
-            await asyncio.gather(working, return_exceptions=True)
+            await asyncio.gather(task, return_exceptions=True)
             raise
 
     async def execute(self, statement: str) -> Rows | Changed:
         cursor = self._cursor
         try:
-            await self._call(cursor.execute, statement)
+            await self._run_in_thread(cursor.execute, statement)
         except sqlite3.OperationalError as error:
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
             cursor.execute("ROLLBACK")
-            self._lasting = ALONE
-            await self._call(cursor.execute, statement)
+            self._no_rollback_reason = ALONE
+            await self._run_in_thread(cursor.execute, statement)
         if not cursor.description:
             return Changed(cursor.rowcount if cursor.rowcount >= 0 else None)
-        return Rows([column[0] for column in cursor.description], self._parts())
+        return Rows([column[0] for column in cursor.description], self._fetch_batches())
 
-    async def _parts(self) -> AsyncIterator[Sequence[Row]]:
-        while part := await self._call(self._cursor.fetchmany, AT_ONCE):
-            yield part
+    async def _fetch_batches(self) -> AsyncIterator[Sequence[Row]]:
+        while batch := await self._run_in_thread(self._cursor.fetchmany, AT_ONCE):
+            yield batch
 
     async def commit(self) -> None:
         self._cursor.close()  # unread rows would prevent the commit
         try:
-            await self._call(self._connection.commit)
+            await self._run_in_thread(self._connection.commit)
         except asyncio.CancelledError:
             if not self._connection.in_transaction:
-                self._lasting = UNCONFIRMED
+                self._no_rollback_reason = UNCONFIRMED
             raise

@@ -1,4 +1,4 @@
-"""What each database does with a statement, and what it returns."""
+"""Defines the interface between the `sql` executor and its modules for each kind of database."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from dkronpy.executors.contract import Failed
 
 AT_ONCE: Final = 1000
-"""How many rows are in memory at a time."""
 
 Row: TypeAlias = Sequence[Any]
 
 
 class Rows(NamedTuple):
-    """The rows, in parts of up to `AT_ONCE`."""
+    """The result of a query. The rows come in batches, so that few are in memory at a time."""
 
     columns: Sequence[str]
     parts: AsyncIterator[Sequence[Row]]
 
 
 class Changed(NamedTuple):
-    """The statement returns no rows. `count`: how many it has changed; None if that makes no sense."""
+    """The result of a statement that returns no rows. `count` is the number of changed rows, if it has such a
+    number."""
 
     count: int | None
 
@@ -32,10 +32,10 @@ UNCONFIRMED: Final = "the commit was not confirmed"
 
 
 class Transaction(ABC):
-    """Runs one statement. What is not committed is undone when the connection closes, at the latest."""
+    """Runs one statement. Uncommitted changes are rolled back when the connection closes, at the latest."""
 
-    _lasting = ""
-    """Why changes may remain even so."""
+    _no_rollback_reason = ""
+    """Why changes may remain in the database after a failure, or ""."""
 
     @abstractmethod
     async def execute(self, statement: str) -> Rows | Changed: ...
@@ -45,9 +45,9 @@ class Transaction(ABC):
 
     async def abandon(self) -> str:
         """Give up after a failure or a cancellation. Return why changes may remain; "" if none do."""
-        return self._lasting
+        return self._no_rollback_reason
 
 
 def failed(database: str, error: object) -> Failed:
-    """Return the failure for an error of a database, or for its text."""
+    """Return the exception that fails the run with a database's error or message."""
     return Failed(f"{database}: {str(error).strip() or type(error).__name__}")

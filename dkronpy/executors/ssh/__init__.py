@@ -1,1 +1,1 @@
-"""The executor `ssh`: commands on hosts without an agent."""
+"""The `ssh` executor runs a job's command on a remote host that doesn't run dkronpy."""

@@ -1,4 +1,4 @@
-"""How a run on a host goes."""
+"""The class of the `ssh` executor. Every node loads it, so the SSH library is only imported when a job runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a job with the executor `ssh` says."""
+"""Defines the options of jobs that run a command over SSH, and parses their `host`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dkronpy.core.values.environment import secrets_in
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import PrivateKey, Secret
 
-_HOST: Final = re.compile(r"(?!-)[\w.:%-]+")
+_HOST_PATTERN: Final = re.compile(r"(?!-)[\w.:%-]+")
 
 
 class SshOptions(ExecutorOptions, frozen=True):
@@ -38,7 +38,7 @@ class SshOptions(ExecutorOptions, frozen=True):
 
 
 class Address(NamedTuple):
-    """Where to log in. Without a port or a user, the configuration of SSH has them."""
+    """The host to log in to. A missing port or user comes from the SSH configuration."""
 
     host: str
     port: int | None = None
@@ -57,6 +57,6 @@ def parse_address(text: str) -> Address:
         port = port.removeprefix(":")
     elif rest.count(":") == 1:
         host, port = rest.split(":")
-    if not _HOST.fullmatch(host) or (port and not (port.isdecimal() and int(port) < 1 << 16)):
+    if not _HOST_PATTERN.fullmatch(host) or (port and not (port.isdecimal() and int(port) < 1 << 16)):
         raise ValueError(f"host: {text[:80]!r} is not a host: write one such as backup@db1.example.com:22")
     return Address(host, int(port) if port else None, user)

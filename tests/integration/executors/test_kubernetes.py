@@ -28,13 +28,14 @@ _RUN = """
 import sys
 from pathlib import Path
 from dkronpy.executors import __main__
-from dkronpy.executors.kubernetes import cluster, following, options
-options.FOLDER = Path(sys.argv[1])
-following._FIRST_RENEWAL = 0
-following._LOST = 1
-following._OFTEN = 1
-following._HURRY = 2
-cluster._FORBIDDEN_FOR = 3
+import dkronpy.executors.kubernetes.following as monitor
+from dkronpy.util.kubernetes import access, client
+access.SERVICE_ACCOUNT_DIRECTORY = Path(sys.argv[1])
+monitor._FIRST_RENEWAL_SECONDS = 0
+monitor._NODE_LOST_SECONDS = 1
+monitor._POD_POLL_INTERVAL_SECONDS = 1
+monitor._STOP_MARGIN_SECONDS = 2
+client._FORBIDDEN_RETRY_SECONDS = 3
 raise SystemExit(__main__.main())
 """
 

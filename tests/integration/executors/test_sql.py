@@ -145,7 +145,7 @@ async def test_a_commit_without_an_answer(url, capsysbinary):
 
 @pytest.mark.parametrize("url", ["sqlite"], indirect=True)
 async def test_a_commit_that_a_reader_prevents(url, capsysbinary, monkeypatch):
-    monkeypatch.setattr("dkronpy.executors.sql.sqlite._BUSY", 0)
+    monkeypatch.setattr("dkronpy.executors.sql.sqlite._BUSY_TIMEOUT_SECONDS", 0)
     with closing(sqlite3.connect(url.partition(":")[2])) as reader:
         reader.executescript("BEGIN; SELECT * FROM person")
         with pytest.raises(Failed, match="locked"):

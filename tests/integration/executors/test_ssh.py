@@ -110,7 +110,7 @@ async def test_a_process_left_behind_does_not_hold_the_run(tmp_path, capsysbinar
 
 
 async def test_a_process_left_behind_that_keeps_writing(tmp_path, monkeypatch, capsysbinary):
-    monkeypatch.setattr("dkronpy.executors.ssh.command._QUIET", 0.3)
+    monkeypatch.setattr("dkronpy.executors.ssh.command._QUIET_PERIOD_SECONDS", 0.3)
     command = "(while :; do echo again; sleep 0.1; done) & echo $! ready | tr ' ' '\\n' > PIDS"
     async with running(tmp_path, command) as (started, _):
         assert await started.task == 0
@@ -137,7 +137,7 @@ async def test_a_command_that_ignores_term_is_killed(tmp_path):
 
 @pytest.mark.parametrize("silent", [False, True])
 async def test_a_lost_connection_leaves_the_result_unknown(server, tmp_path, monkeypatch, silent):
-    monkeypatch.setattr("dkronpy.executors.ssh.login._ALIVE_EVERY", 0.1)
+    monkeypatch.setattr("dkronpy.executors.ssh.login._KEEPALIVE_INTERVAL_SECONDS", 0.1)
     async with Proxy(server.address) as proxy:
         command = "echo $$ ready | tr ' ' '\\n' > PIDS; exec sleep 60"
         async with running(tmp_path, command, host=f"{server.user}@{proxy.address}") as (started, _):

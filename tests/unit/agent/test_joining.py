@@ -87,7 +87,7 @@ async def test_a_provider_is_asked_at_each_attempt(
             raise answer
         return answer
 
-    monkeypatch.setattr(search, "_ask", ask)
+    monkeypatch.setattr(search, "_query", ask)
     caplog.set_level("INFO")
     lonely, written = Lonely(monkeypatch, there=7), ("10.0.0.1", 8946)
     entries = ["provider=hetzner api_token=s3cret location=fsn1", "10.0.0.1"]

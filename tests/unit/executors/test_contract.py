@@ -107,7 +107,7 @@ def test_problems_name_the_option_and_the_fix(config, field, message):
 def test_a_broken_package_is_reported_and_others_work(monkeypatch, caplog):
     broken = EntryPoint("broken", "no.such.module:Class", EXECUTORS)
     monkeypatch.setattr(
-        found, "_entries", lambda: {"broken": broken, "count": EntryPoint("count", f"{__name__}:Count", "")}
+        found, "_find_entry_points", lambda: {"broken": broken, "count": EntryPoint("count", f"{__name__}:Count", "")}
     )
     assert found.installed().keys() == {"count"}
     assert "executor broken can't be used: broken (no.such.module:Class) can't be imported" in caplog.text
@@ -132,7 +132,9 @@ def test_no_package_can_stop_an_agent(monkeypatch, tmp_path, caplog):
         "long": "asking:Long",
         "a,b": "asking",
     }
-    monkeypatch.setattr(found, "_entries", lambda: {name: EntryPoint(name, at, "") for name, at in entries.items()})
+    monkeypatch.setattr(
+        found, "_find_entry_points", lambda: {name: EntryPoint(name, at, "") for name, at in entries.items()}
+    )
     (asking,) = found.installed().values()
     assert asking.missing == "its own check failed: ZeroDivisionError('division by zero')"
     assert found.installed(), "agents look often"

@@ -12,11 +12,11 @@ from dkronpy.core.model.job import parse_job
 from dkronpy.core.options import executors
 from dkronpy.executors import found
 from dkronpy.executors.contract import Context
-from dkronpy.executors.kubernetes import cluster
 from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.following import LEASE, Following, deadline, from_image, manifest, new_name
 from dkronpy.executors.kubernetes.options import KubernetesOptions, read_template
 from dkronpy.executors.kubernetes.pod import End, Position
+from dkronpy.util.kubernetes import client
 
 found.installed()
 CONTEXT = Context(
@@ -184,6 +184,8 @@ class Recorded:
             {"items": []} if path.endswith("events") else {"metadata": {}, "status": {"conditions": self._conditions}}
         )
 
+    call_if_exists = call
+
     async def watch(self, *_arguments, **_options):
         for update in self._updates:
             yield update
@@ -223,13 +225,13 @@ async def test_a_second_pod_does_not_take_the_place_of_the_first():
 
 @pytest.mark.parametrize(("statuses", "seconds"), [((403,), 10), ((0, 403), 60), ((403, 503, 403), 60)])
 def test_how_long_a_request_may_be_forbidden(monkeypatch, statuses, seconds):
-    monkeypatch.setattr(cluster, "time", clock := SimpleNamespace(monotonic=lambda: 0))
-    attempts = cluster.Attempts()
-    assert all(attempts.may_work(cluster.ApiError("", status)) for status in statuses)
+    monkeypatch.setattr(client, "time", clock := SimpleNamespace(monotonic=lambda: 0))
+    attempts = client.KubernetesRetryPolicy()
+    assert all(attempts.should_retry(client.KubernetesError("", status)) for status in statuses)
     clock.monotonic = lambda: seconds - 1
-    assert attempts.may_work(cluster.ApiError("", 403))
+    assert attempts.should_retry(client.KubernetesError("", 403))
     clock.monotonic = lambda: seconds
-    assert not attempts.may_work(cluster.ApiError("", 403))
+    assert not attempts.should_retry(client.KubernetesError("", 403))
 
 
 def waiting(reason, message=""):
@@ -304,7 +306,7 @@ def test_a_message_about_the_log_is_kept():
 
 
 def test_a_connection_whose_other_side_is_gone_ends_within_a_minute():
-    with cluster._probed_socket((socket.AF_INET, socket.SOCK_STREAM, 0, "", ("", 0))) as probed:
+    with client._create_keepalive_socket((socket.AF_INET, socket.SOCK_STREAM, 0, "", ("", 0))) as probed:
         assert probed.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
         idle, interval, count = (
             probed.getsockopt(socket.IPPROTO_TCP, option)

@@ -84,7 +84,7 @@ def test_wrong_options(option, value, message):
 
 
 async def test_a_missing_driver(monkeypatch):
-    monkeypatch.setitem(executor._DRIVERS, "postgresql", "no_such_module")
+    monkeypatch.setitem(executor._DRIVER_PACKAGES, "postgresql", "no_such_module")
     options = SqlOptions(url="postgresql://db1/shop", statement="SELECT 1")
     with pytest.raises(Failed, match=r"pip install 'dkronpy\[postgresql\]'"):
         await Sql(options, Context("job", "1-1-node", "node", {})).run()

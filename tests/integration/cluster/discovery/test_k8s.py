@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from dkronpy.cluster.discovery.providers import DiscoveryError
-from dkronpy.executors.kubernetes import options
+from dkronpy.util.kubernetes import access
 from tests.support.certificates import equip, make_certificates
 from tests.support.outside.cloud_api import PODS, cloud_api, pod, write_kubeconfig
 
@@ -64,7 +64,7 @@ async def test_the_service_account_of_the_pod(secure, find, tmp_path, monkeypatc
         await find("provider=k8s")
     (tmp_path / "token").write_text("of-the-pod\n")
     (tmp_path / "ca.pem").rename(tmp_path / "ca.crt")
-    monkeypatch.setattr(options, "FOLDER", tmp_path)
+    monkeypatch.setattr(access, "SERVICE_ACCOUNT_DIRECTORY", tmp_path)
     for name, value in zip(("HOST", "PORT"), secure.url.removeprefix("https://").split(":"), strict=True):
         monkeypatch.setenv(f"KUBERNETES_SERVICE_{name}", value)
     assert await find("provider=k8s") == ["10.0.0.1"]

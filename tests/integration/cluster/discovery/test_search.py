@@ -40,7 +40,7 @@ async def test_a_deleted_working_directory(api, tmp_path, monkeypatch):
 
 
 async def test_a_silent_provider(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(providers, "_PATIENCE", 0.5)
+    monkeypatch.setattr(providers, "_QUERY_TIMEOUT_SECONDS", 0.5)
     with socket.create_server((HOST, 0)) as silent:
         path = write_kubeconfig(tmp_path / "config", {"server": f"http://{HOST}:{silent.getsockname()[1]}"}, {})
         assert await ProviderSearch(parse_line(f"provider=k8s kubeconfig={path}")).endpoints() == []

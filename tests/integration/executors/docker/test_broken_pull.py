@@ -16,8 +16,8 @@ from dkronpy.executors.docker.options import DockerOptions, find_address
 async def pull(tmp_path, monkeypatch):
     """Pull from an engine that does one of `ways` for each attempt."""
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
-    monkeypatch.setattr(engines, "_RETRY", 0.01)
-    monkeypatch.setattr(engines, "_AWAY", 0.5)
+    monkeypatch.setattr(engines, "_RETRY_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr(engines, "_RESTART_TIMEOUT_SECONDS", 0.5)
     ways = []
 
     async def ping(_request):

@@ -73,8 +73,8 @@ async def test_large_output_is_whole(run):
 
 @pytest.mark.parametrize("size", [9_000_000, 10_000_000, 12_000_000])
 async def test_output_that_nobody_takes_for_a_while_is_whole(engine, start, monkeypatch, size):
-    taken, write = threading.Event(), executor._write
-    monkeypatch.setattr(executor, "_write", lambda data: taken.wait() and write(data))
+    taken, write = threading.Event(), executor.write_output
+    monkeypatch.setattr(executor, "write_output", lambda data: taken.wait() and write(data))
     running = start(command=f"head, -c, {size}, /dev/zero")
 
     def stands_still():

@@ -58,7 +58,7 @@ async def pulling(mark, tls, monkeypatch, tmp_path):
     site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=tls)
     await site.start()
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
-    monkeypatch.setattr(images, "_REPORT_EVERY", 0)
+    monkeypatch.setattr(images, "_PROGRESS_INTERVAL_SECONDS", 0)
     yield f"tcp://127.0.0.1:{runner.addresses[0][1]}"
     over.set()
     await runner.cleanup()

@@ -15,7 +15,7 @@ from dkronpy.executors.docker.options import find_address
 @pytest.fixture(autouse=True)
 def usual(tmp_path, monkeypatch):
     """The usual sockets are in a folder of the test, and none is there."""
-    monkeypatch.setattr(options, "_SYSTEM", (f"{tmp_path}/docker.sock", f"{tmp_path}/podman.sock"))
+    monkeypatch.setattr(options, "_SYSTEM_SOCKETS", (f"{tmp_path}/docker.sock", f"{tmp_path}/podman.sock"))
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path / "user"))
     for name in ("DOCKER_HOST", "CONTAINER_HOST", "DOCKER_TLS_VERIFY"):
         monkeypatch.delenv(name, raising=False)
@@ -45,7 +45,7 @@ def test_the_jobs_option_comes_before_the_environment():
     ],
 )
 def test_tcp_has_dockers_ports(monkeypatch, host, secure, url):
-    monkeypatch.setattr(options, "_tls", lambda _environment: None)
+    monkeypatch.setattr(options, "_load_tls_context", lambda _environment: None)
     assert find_address(host, {"DOCKER_TLS_VERIFY": secure}).url == url
 
 

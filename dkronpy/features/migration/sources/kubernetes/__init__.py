@@ -1,1 +1,1 @@
-"""Imports, watches and switches the CronJobs of Kubernetes."""
+"""Migrates Kubernetes CronJobs to dkronpy: imports them, reads their runs, and suspends or resumes them."""

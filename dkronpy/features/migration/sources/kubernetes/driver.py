@@ -1,9 +1,11 @@
-"""Watches and switches the CronJobs of Kubernetes.
+"""Reads the runs of Kubernetes CronJobs, suspends a CronJob when dkronpy takes its job over (a *cutover*), and resumes
+it on a rollback. A *fire* is a time at which a job is due. One side runs the fires up to the *cutover time*, and the
+other side the later fires. Each `subject` is a dkronpy job with its `counterpart`, the CronJob.
 
-The controller acts on a copy of a CronJob, so it can start a Job just after the CronJob was suspended. That is why no
-CronJob is suspended near a fire, and why the cut, its last fire, is only read when the controller has had time to
-notice. Before a CronJob is resumed, its status gets the cut as its last fire, so that it catches up none. An annotation
-keeps the time of each switch for whoever asks later."""
+Kubernetes' controller acts on a cached CronJob, so it can start a Job just after a suspension. Therefore no CronJob is
+suspended near a fire, and its last fire is only read once the controller has had time to notice. Before a CronJob is
+resumed, the cutover time becomes its last fire, so that it catches up nothing. An annotation records each change's
+time."""
 
 from __future__ import annotations
 
@@ -12,17 +14,15 @@ import os
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from http import HTTPStatus
 from typing import Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cluster.discovery.kubeconfig import find_access
-from dkronpy.cluster.discovery.providers import DiscoveryError
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
 from dkronpy.features.migration.model.move import Observation, OldRun, Subject, Switched
 from dkronpy.features.migration.sources.contract import Driver
 from dkronpy.features.migration.sources.kubernetes.api import CronJobsApi
@@ -30,37 +30,39 @@ from dkronpy.features.migration.sources.kubernetes.importer import listed_object
 from dkronpy.features.migration.sources.kubernetes.runs import BatchJob, CronJob, observation_of
 from dkronpy.util.files.documents import read_documents
 from dkronpy.util.files.text import decoded
+from dkronpy.util.kubernetes.access import KubernetesAccessError, find_access
+from dkronpy.util.kubernetes.client import KubernetesClient, KubernetesError
 
-_MARGIN: Final = 10 * SECOND
-"""How far the controller may lag behind the API server, and its clock differ from this one."""
-_TIME_LIMIT: Final = 15
-"""How many seconds a question may take."""
+_CONTROLLER_LAG_NS: Final = 10 * SECOND
+"""How far the controller may lag behind the API server, and how far its clock may differ from this node's."""
+_CALL_TIMEOUT_SECONDS: Final = 15
+"""The time limit for one call of the driver, for all its CronJobs together."""
 _FOR_PODS: Final = 5
-"""How many of them exit codes and outputs may take."""
-_AT_ONCE: Final = 8
-"""How many CronJobs are worked on at the same time."""
-_CONFLICT: Final = 409
-_FIXES: Final = {
+"""The part of that time in which exit codes and logs may be read."""
+_MAX_CONCURRENT_CRON_JOBS: Final = 8
+_FIXES_BY_STATUS: Final = {
     401: "renew the agent's credentials",
     403: "give the agent the role in deploy/kubernetes/cronjobs.yaml",
 }
-_FAULTS: Final = (ApiError, DiscoveryError, OSError, ValueError, msgspec.DecodeError)
+_EXPECTED_ERRORS: Final = (KubernetesError, KubernetesAccessError, OSError, ValueError, msgspec.DecodeError)
 
 _Result = TypeVar("_Result")
 
 
 class KubernetesDriver(Driver):
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        return asyncio.run(_each(subjects, _observe, lambda job, error: Observation(job, problem=_explained(error))))
+        return asyncio.run(
+            _run_for_each(subjects, _observe, lambda job, error: Observation(job, problem=_explain_error(error)))
+        )
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         fix = "save the output of `kubectl get cronjobs,jobs -o json`"
         try:
-            objects = [one for _, one in listed_objects(read_documents(decoded(data), "the file"))]
-            cron_jobs = msgspec.convert([one for one in objects if one.get("kind") == "CronJob"], list[CronJob])
-            jobs = msgspec.convert([one for one in objects if one.get("kind") == "Job"], list[BatchJob])
-            times = [*(one.scheduled for one in cron_jobs), *(job.run.finished or job.run.started for job in jobs)]
-            observations = [_read(subject, cron_jobs, jobs, max(times)) for subject in subjects if times]
+            objects = [item for _, item in listed_objects(read_documents(decoded(data), "the file"))]
+            cron_jobs = msgspec.convert([item for item in objects if item.get("kind") == "CronJob"], list[CronJob])
+            jobs = msgspec.convert([item for item in objects if item.get("kind") == "Job"], list[BatchJob])
+            times = [*(item.scheduled for item in cron_jobs), *(job.run.finished or job.run.started for job in jobs)]
+            observations = [_observe_saved(subject, cron_jobs, jobs, max(times)) for subject in subjects if times]
         except (ValueError, msgspec.DecodeError) as error:
             raise ValueError(f"{error}: {fix}") from error
         if not times:
@@ -68,11 +70,13 @@ class KubernetesDriver(Driver):
         return [observation for observation in observations if observation is not None]
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return asyncio.run(_each(subjects, _check_resume if active else _check_stop, _failure))
+        return asyncio.run(_run_for_each(subjects, _check_resume if active else _check_suspend, _to_failure))
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        step = _resume if active else _stop
-        return asyncio.run(_each(subjects, step, lambda job, error: Switched(job, waiting=_explained(error))))
+        step = _resume if active else _suspend
+        return asyncio.run(
+            _run_for_each(subjects, step, lambda job, error: Switched(job, waiting=_explain_error(error)))
+        )
 
 
 DRIVER: Final = KubernetesDriver()
@@ -80,66 +84,71 @@ DRIVER: Final = KubernetesDriver()
 # ---- Asks the API server.
 
 
-async def _each(
+async def _run_for_each(
     subjects: Sequence[Subject],
     step: Callable[[CronJobsApi, Subject], Awaitable[_Result]],
-    failed: Callable[[str, Exception], _Result],
+    on_error: Callable[[str, Exception], _Result],
 ) -> list[_Result]:
-    """Take a step for each subject. `failed` gets the job's name and what went wrong."""
+    """Run `step` for each subject concurrently. If it fails, `on_error` makes the result from the job's name and the
+    error."""
     kubeconfig = os.environ.get("KUBECONFIG", "").partition(os.pathsep)[0]
     try:
-        access, tls = find_access(kubeconfig, "set KUBECONFIG for the agent")
+        access = find_access(kubeconfig, "set KUBECONFIG for the agent")
         namespaces = [subject.counterpart.place or access.namespace for subject in subjects]
-    except _FAULTS as error:
-        return [failed(subject.job.name, error) for subject in subjects]
-    deadline, places = asyncio.get_running_loop().time() + _TIME_LIMIT, asyncio.Semaphore(_AT_ONCE)
+    except _EXPECTED_ERRORS as error:
+        return [on_error(subject.job.name, error) for subject in subjects]
+    deadline, slots = (
+        asyncio.get_running_loop().time() + _CALL_TIMEOUT_SECONDS,
+        asyncio.Semaphore(_MAX_CONCURRENT_CRON_JOBS),
+    )
 
-    async def take(api: CronJobsApi, subject: Subject) -> _Result:
+    async def run_step(api: CronJobsApi, subject: Subject) -> _Result:
         try:
-            async with asyncio.timeout_at(deadline), places:
+            async with asyncio.timeout_at(deadline), slots:
                 return await step(api, subject)
         except TimeoutError:
-            return failed(subject.job.name, ApiError(f"the API server of Kubernetes took over {_TIME_LIMIT}s"))
-        except _FAULTS as error:
-            return failed(subject.job.name, error)
+            problem = f"the API server of Kubernetes took over {_CALL_TIMEOUT_SECONDS}s"
+            return on_error(subject.job.name, KubernetesError(problem))
+        except _EXPECTED_ERRORS as error:
+            return on_error(subject.job.name, error)
 
-    async with Cluster(access, tls) as cluster:
-        apis = {namespace: CronJobsApi(cluster, namespace) for namespace in namespaces}
-        return await asyncio.gather(*map(take, (apis[namespace] for namespace in namespaces), subjects))
+    async with KubernetesClient(access) as client:
+        apis = {namespace: CronJobsApi(client, namespace) for namespace in namespaces}
+        return await asyncio.gather(*map(run_step, (apis[namespace] for namespace in namespaces), subjects))
 
 
-def _explained(error: Exception) -> str:
+def _explain_error(error: Exception) -> str:
     if isinstance(error, msgspec.DecodeError):
         return f"the answer of Kubernetes is unexpected ({error}): check the address of the API server"
-    fix = _FIXES.get(error.status) if isinstance(error, ApiError) else None
+    fix = _FIXES_BY_STATUS.get(error.status) if isinstance(error, KubernetesError) else None
     return f"{error}: {fix}" if fix else str(error)
 
 
-def _failure(job: str, error: Exception) -> Switched:
-    """Return the result of a request that has failed, while the CronJob is known to be as it was."""
-    if isinstance(error, ApiError) and (error.passing or error.status == _CONFLICT):
-        return Switched(job, waiting=_explained(error))
-    return Switched(job, refused=_explained(error))
+def _to_failure(job: str, error: Exception) -> Switched:
+    """Return the result for a failed request: try again later if the error is transient, and otherwise refuse."""
+    if isinstance(error, KubernetesError) and (error.is_transient or error.status == HTTPStatus.CONFLICT):
+        return Switched(job, waiting=_explain_error(error))
+    return Switched(job, refused=_explain_error(error))
 
 
-# ---- What a CronJob did.
+# ---- Reads the past runs of a CronJob.
 
 
 async def _observe(api: CronJobsApi, subject: Subject) -> Observation:
-    until = api.listed - _MARGIN
+    until = api.listed - _CONTROLLER_LAG_NS
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
         return Observation(subject.job.name, subject.since, max(subject.since, until), absent=True)
     observation = observation_of(subject, cron_job, jobs, until)
     ended = {job.fire: job for job in jobs if not job.run.running}
-    runs = [await _with_result(api, run, ended[run.fire]) if run.fire in ended else run for run in observation.runs]
+    runs = [await _add_pod_result(api, run, ended[run.fire]) if run.fire in ended else run for run in observation.runs]
     return replace(observation, runs=tuple(runs))
 
 
-async def _with_result(api: CronJobsApi, run: OldRun, job: BatchJob) -> OldRun:
-    """Add the exit code and the output of the Job's last pod, as far as they can be had: the pod or its node may be
-    gone or slow, and the agent needs no right to see them."""
-    with suppress(ApiError, TimeoutError):
+async def _add_pod_result(api: CronJobsApi, run: OldRun, job: BatchJob) -> OldRun:
+    """Add the exit code and the output of the Job's last pod, if possible. The pod or its node may be gone or slow, and
+    the permission to read pods is optional."""
+    with suppress(KubernetesError, TimeoutError):
         async with asyncio.timeout(_FOR_PODS - (time.time_ns() - api.listed) / SECOND):
             pod = await api.last_pod(job)
             names = [container["name"] for container in pod["spec"]["containers"]] if pod else []
@@ -150,26 +159,30 @@ async def _with_result(api: CronJobsApi, run: OldRun, job: BatchJob) -> OldRun:
     return run
 
 
-def _read(subject: Subject, cron_jobs: Sequence[CronJob], jobs: Sequence[BatchJob], until: int) -> Observation | None:
-    """Return what a file says about a CronJob; None if it doesn't mention it."""
-    name, place = subject.counterpart.name, subject.counterpart.place
-    own = [job for job in jobs if job.cron_job == name and place in ("", job.metadata.namespace)]
-    named = [one for one in cron_jobs if one.metadata.name == name and place in ("", one.metadata.namespace)]
-    if len({one.metadata.namespace for one in (*own, *named)}) > 1:
+def _observe_saved(
+    subject: Subject, cron_jobs: Sequence[CronJob], jobs: Sequence[BatchJob], until: TimeNs
+) -> Observation | None:
+    """Return a CronJob's runs from the objects in a saved file, or None if the file doesn't mention the CronJob."""
+    name, namespace = subject.counterpart.name, subject.counterpart.place
+    own_jobs = [job for job in jobs if job.cron_job == name and namespace in ("", job.metadata.namespace)]
+    matches = [item for item in cron_jobs if item.metadata.name == name and namespace in ("", item.metadata.namespace)]
+    if len({item.metadata.namespace for item in (*own_jobs, *matches)}) > 1:
         problem = f"several namespaces have a CronJob {name}: save only the Jobs of one"
         return Observation(subject.job.name, problem=problem)
-    if named:
-        return observation_of(subject, named[0], own, until)
-    if not own:
+    if matches:
+        return observation_of(subject, matches[0], own_jobs, until)
+    if not own_jobs:
         return None
-    oldest = min(job.fire or job.run.started for job in own)
-    return observation_of(replace(subject, since=max(subject.since, oldest - 1)), CronJob.guessed(subject), own, until)
+    oldest = min(job.fire or job.run.started for job in own_jobs)
+    return observation_of(
+        replace(subject, since=max(subject.since, oldest - 1)), CronJob.guessed(subject), own_jobs, until
+    )
 
 
 # ---- Suspends and resumes a CronJob.
 
 
-async def _check_stop(api: CronJobsApi, subject: Subject) -> Switched:
+async def _check_suspend(api: CronJobsApi, subject: Subject) -> Switched:
     job = subject.job.name
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
@@ -177,29 +190,34 @@ async def _check_stop(api: CronJobsApi, subject: Subject) -> Switched:
     now = time.time_ns()
     if not cron_job.spec.suspend:
         await api.set_suspended(cron_job, now, suspend=True, dry_run=True)
-    return Switched(job, waiting=_in_flight(subject, jobs) or _busy(cron_job, jobs, now, now))
+    return Switched(
+        job, waiting=_describe_running_job(subject, jobs) or _describe_pending_fire(cron_job, jobs, now, now)
+    )
 
 
-async def _stop(api: CronJobsApi, subject: Subject) -> Switched:
+async def _suspend(api: CronJobsApi, subject: Subject) -> Switched:
+    """Suspend a CronJob. The caller repeats this call until the result has the cutover time."""
     job = subject.job.name
     cron_job, jobs = await api.look_up(subject.counterpart.name)
     if cron_job is None:
         return Switched(job, absent=True)
     if not cron_job.spec.suspend:
         now = time.time_ns()
-        if busy := _busy(cron_job, jobs, subject.since, now):
+        if busy := _describe_pending_fire(cron_job, jobs, subject.since, now):
             return Switched(job, waiting=busy)
         try:
             cron_job = await api.set_suspended(cron_job, now, suspend=True)
-        except ApiError as error:
-            return _failure(job, error)
-    last, noticed = cron_job.last_fire(jobs), cron_job.switched + _MARGIN
-    coming = cron_job.fires(max(last, subject.since), 1)
-    if api.listed < noticed + _MARGIN and (coming is None or any(fire <= noticed for fire in coming)):
+        except KubernetesError as error:
+            return _to_failure(job, error)
+    last_fire, noticed_at = cron_job.last_fire(jobs), cron_job.switched + _CONTROLLER_LAG_NS
+    next_fires = cron_job.fires(max(last_fire, subject.since), 1)
+    if api.listed < noticed_at + _CONTROLLER_LAG_NS and (
+        next_fires is None or any(fire <= noticed_at for fire in next_fires)
+    ):
         return Switched(job, waiting="the controller may still start a Job")
-    if in_flight := _in_flight(subject, jobs):
+    if in_flight := _describe_running_job(subject, jobs):
         return Switched(job, waiting=in_flight)
-    return Switched(job, cut=max(last, subject.since))
+    return Switched(job, cut=max(last_fire, subject.since))
 
 
 async def _check_resume(api: CronJobsApi, subject: Subject) -> Switched:
@@ -217,22 +235,24 @@ async def _resume(api: CronJobsApi, subject: Subject) -> Switched:
     if cron_job is None:
         return Switched(subject.job.name, absent=True)
     if cron_job.spec.suspend:
-        cut = max(time.time_ns(), subject.since, cron_job.scheduled)
+        cutover_time = max(time.time_ns(), subject.since, cron_job.scheduled)
         try:
-            cron_job = await api.set_suspended(await api.set_last_fire(cron_job, cut), cut, suspend=False)
-        except ApiError as error:
-            return _failure(subject.job.name, error)
+            cron_job = await api.set_suspended(
+                await api.set_last_fire(cron_job, cutover_time), cutover_time, suspend=False
+            )
+        except KubernetesError as error:
+            return _to_failure(subject.job.name, error)
     return Switched(subject.job.name, cut=max(cron_job.switched, subject.since))
 
 
-def _busy(cron_job: CronJob, jobs: Sequence[BatchJob], since: int, now: int) -> str:
-    """Return why a CronJob can't be suspended now. It has to start its fires up to `since`."""
+def _describe_pending_fire(cron_job: CronJob, jobs: Sequence[BatchJob], since: TimeNs, now: TimeNs) -> str:
+    """Return why a CronJob can't be suspended now, or "". It must first start all its fires up to `since`."""
     fire = None if cron_job.spec.suspend else cron_job.next_fire(jobs, now)
-    if fire is not None and (fire <= since or abs(fire - now) <= _MARGIN):
+    if fire is not None and (fire <= since or abs(fire - now) <= _CONTROLLER_LAG_NS):
         return f"the CronJob has yet to start its fire of {rfc3339(fire)}"
     return ""
 
 
-def _in_flight(subject: Subject, jobs: Sequence[BatchJob]) -> str:
+def _describe_running_job(subject: Subject, jobs: Sequence[BatchJob]) -> str:
     running = [job.metadata.name for job in jobs if job.run.running]
     return f"the Job {running[0]} is still running" if running and not subject.job.may_overlap else ""

@@ -1,8 +1,7 @@
-"""Turns Kubernetes' CronJobs into jobs.
+"""Converts Kubernetes CronJobs to dkronpy jobs, for `dkron import kubernetes`. Fields without an equivalent are
+reported by their path. A *fire* is a time at which a job is due, and a *place* says where an object is in its file.
 
-Source: the API reference of batch/v1, and robfig/cron v3, which the controller uses for schedules. Fields without an
-equivalent are reported by path.
-"""
+Sources: the API reference of batch/v1, and robfig/cron v3, which the CronJob controller uses for schedules."""
 
 from __future__ import annotations
 
@@ -15,36 +14,41 @@ from typing import Any, Final
 from dkronpy.core.model.names import Names, is_made_from, name_for
 from dkronpy.core.schedule.zone_names import advice, known_zone
 from dkronpy.core.values.scalars import text_of
-from dkronpy.core.values.units import SECOND, parse_duration
+from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Dialect
 from dkronpy.features.migration.importer.mapped import ANY_AGE, JobDraft, Mapped, SourceFires, renamed
 from dkronpy.features.migration.model.move import Counterpart, OldScheduler
 from dkronpy.features.migration.sources.dkron.schedules import NAMED, fires, translated
 from dkronpy.features.migration.sources.kubernetes.pods import (
-    Object,
     add_executor,
     boolean_at,
     note_left_out,
-    object_at,
     text_at,
     whole_at,
 )
 from dkronpy.util.files.documents import Document, read_documents
+from dkronpy.util.kubernetes.objects import Object, object_at
 
-_POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}
-_NAMES: Final = frozenset(NAMED) - {"@minutely"}
-_SPEC: Final = frozenset(
+_CONCURRENCY_POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}
+_SCHEDULE_MACROS: Final = frozenset(NAMED) - {"@minutely"}
+_IMPORTED_SPEC_FIELDS: Final = frozenset(
     {"schedule", "timeZone", "concurrencyPolicy", "startingDeadlineSeconds", "suspend", "jobTemplate"}
 )
-_JOB: Final = frozenset({"backoffLimit", "activeDeadlineSeconds", "template", "ttlSecondsAfterFinished"})
-_HELM: Final = re.compile(r"\{\{-?\s*(?:\.(?:Values|Release|Chart|Capabilities|Template)\b|include\s|template\s)")
+_IMPORTED_JOB_FIELDS: Final = frozenset(
+    {"backoffLimit", "activeDeadlineSeconds", "template", "ttlSecondsAfterFinished"}
+)
+_MAX_METADATA_CHARS: Final = 1000
+_MAX_METADATA_ENTRIES: Final = 90
+_HELM_TEMPLATE_PATTERN: Final = re.compile(
+    r"\{\{-?\s*(?:\.(?:Values|Release|Chart|Capabilities|Template)\b|include\s|template\s)"
+)
 
 
 def manifests(text: str, source: str) -> list[Document]:
     """Return the objects of a file with their places. Raises ValueError."""
     fix = "render it first: helm template CHART | dkron import kubernetes -"
-    if _HELM.search(text):
+    if _HELM_TEMPLATE_PATTERN.search(text):
         raise ValueError(f"{source} is a template of Helm: {fix}")
     try:
         return read_documents(text, source)
@@ -57,11 +61,10 @@ def manifests(text: str, source: str) -> list[Document]:
 def read_cron_jobs(
     documents: Iterable[tuple[str, object]], prefix: str, runtime: str, note: Callable[[str], None] = lambda _: None
 ) -> list[Mapped]:
-    """Return the jobs of the CronJobs in manifests, given as (place, object). Calls `note` with a message on objects of
-    other kinds.
+    """Convert the CronJobs among `documents`, which are (place, object). `note` gets a message about other objects.
 
-    `runtime` is the command that runs containers, such as `docker`, or `kubernetes`, where they stay in the cluster. If
-    it is "", commands run directly on the node, and pods that are more than a command stay in the cluster."""
+    `runtime` is a command that runs containers, such as `docker`, or `kubernetes` to keep running the pods there. With
+    "", a pod that is just one command runs directly on the node, and other pods stay in Kubernetes."""
     names = Names(prefix)
     jobs: list[Mapped] = []
     others = Counter[str]()
@@ -71,7 +74,7 @@ def read_cron_jobs(
             continue
         draft = JobDraft("", "Kubernetes", place)
         try:
-            _job(draft, manifest, names, runtime)
+            _convert_cron_job(draft, manifest, names, runtime)
         except ValueError as error:
             draft.name = draft.name or names.new(f"item-{len(jobs) + 1}")
             draft.problem = f"{place}: {error}"
@@ -82,25 +85,27 @@ def read_cron_jobs(
     return jobs
 
 
-def with_former_names(found: Iterable[Mapped], stored: Iterable[Mapping[str, Any]], prefix: str) -> list[Mapped]:
-    """Return the jobs under the names that they have on the server. CronJobs of several namespaces can have the same
-    name, and are numbered. `stored` are all jobs on the server."""
-    known: defaultdict[str, list[str]] = defaultdict(list)
+def with_former_names(imported: Iterable[Mapped], stored: Iterable[Mapping[str, Any]], prefix: str) -> list[Mapped]:
+    """Give the jobs the names that an earlier import gave them. CronJobs with the same name in several namespaces get
+    numbered names, which must not change. `stored` has all jobs on the server."""
+    stored_names: defaultdict[str, list[str]] = defaultdict(list)
     for job in stored:
         if full_name := _full_name(job):
-            known[full_name].append(job["name"])
-    names = Names(prefix, chain.from_iterable(known.values()))
-    named: list[Mapped] = []
-    for job in found:
+            stored_names[full_name].append(job["name"])
+    names = Names(prefix, chain.from_iterable(stored_names.values()))
+    result: list[Mapped] = []
+    for job in imported:
         # Without its namespace, as in files for `kubectl apply`, a CronJob can only be recognised by its name.
         if full_name := _full_name(job.document):
             name = full_name.partition("/")[2]
-            first = name_for(prefix + name)
-            former = next((own for own in known[full_name] if is_made_from(own, first)), "")
-            named.append(renamed(job, former or names.new(name)))
+            base_name = name_for(prefix + name)
+            former = next(
+                (candidate for candidate in stored_names[full_name] if is_made_from(candidate, base_name)), ""
+            )
+            result.append(renamed(job, former or names.new(name)))
         else:
-            named.append(job)
-    return named
+            result.append(job)
+    return result
 
 
 def _full_name(job: Mapping[str, Any]) -> str:
@@ -109,7 +114,7 @@ def _full_name(job: Mapping[str, Any]) -> str:
 
 
 def listed_objects(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, Object]]:
-    """Yield the objects with their places, and for a list its items."""
+    """Yield (place, object) for each document. A List is replaced by its items."""
     for place, document in documents:
         if not isinstance(document, dict):
             continue
@@ -122,7 +127,7 @@ def listed_objects(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[st
             yield place, manifest
 
 
-def _job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
+def _convert_cron_job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
     metadata = object_at(manifest, "metadata")
     name = text_at(metadata, "name") or text_at(metadata, "generateName")
     if not name:
@@ -131,30 +136,34 @@ def _job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
     spec = object_at(manifest, "spec")
     job_template = object_at(spec, "jobTemplate", "spec.")
     job = object_at(job_template, "spec", "spec.jobTemplate.")
-    _when(draft, spec)
-    _policies(draft, spec, job)
+    _convert_schedule(draft, spec)
+    _convert_policies(draft, spec, job)
     add_executor(draft, job_template, text_at(metadata, "namespace"), runtime)
     texts = {
         key: text_of(value) or ""
-        for key in ("labels", "annotations")
-        for key, value in object_at(metadata, key).items()
+        for section in ("labels", "annotations")
+        for key, value in object_at(metadata, section).items()
     }
-    fitting = {key: value for key, value in texts.items() if 0 < len(key) <= 1000 and len(value) <= 1000}
+    fitting = {
+        key: value
+        for key, value in texts.items()
+        if 0 < len(key) <= _MAX_METADATA_CHARS and len(value) <= _MAX_METADATA_CHARS
+    }
     if texts != fitting:
         draft.note(
             ChangeKind.LEFT_OUT,
             f"some labels and annotations are too long and are not imported: {', '.join({*texts} - {*fitting})}",
         )
-    draft.document["metadata"] = {**dict(list(fitting.items())[:90]), "imported_from": draft.place}
+    draft.document["metadata"] = {**dict(list(fitting.items())[:_MAX_METADATA_ENTRIES]), "imported_from": draft.place}
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"
     if text_at(metadata, "name"):
         draft.counterpart = Counterpart(OldScheduler.KUBERNETES, name, namespace, schedule=draft.schedule)
-    note_left_out(draft, spec, _SPEC, "spec.")
-    note_left_out(draft, job, _JOB, "jobTemplate.spec.")
+    note_left_out(draft, spec, _IMPORTED_SPEC_FIELDS, "spec.")
+    note_left_out(draft, job, _IMPORTED_JOB_FIELDS, "jobTemplate.spec.")
 
 
-def _when(draft: JobDraft, spec: Object) -> None:
+def _convert_schedule(draft: JobDraft, spec: Object) -> None:
     draft.schedule = text_at(spec, "schedule")
     schedule, zone = split_zone(draft.schedule, text_at(spec, "timeZone"))
     if not schedule:
@@ -164,18 +173,19 @@ def _when(draft: JobDraft, spec: Object) -> None:
         draft.note(ChangeKind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC")
     if known_zone(zone) is None:
         raise ValueError(f"spec.timeZone: there is no time zone {zone[:64]!r}: {advice(zone[:64])}")
-    named = schedule.startswith("@")
-    full = schedule if named else f"0 {schedule}"
-    if not named and len(schedule.split()) != 5:
+    is_macro = schedule.startswith("@")
+    # Dkron 4 uses the same cron library, so its translation applies, with an extra first field for the seconds.
+    with_seconds = schedule if is_macro else f"0 {schedule}"
+    if not is_macro and len(schedule.split()) != 5:
         raise ValueError(f"spec.schedule: {schedule!r} must have five fields")
-    if "~" in schedule or (named and schedule.split()[0] not in (*_NAMES, "@every")):
+    if "~" in schedule or (is_macro and schedule.split()[0] not in (*_SCHEDULE_MACROS, "@every")):
         raise ValueError(f"spec.schedule: Kubernetes rejects {schedule!r}")
     try:
-        text, changes = translated(full, zone, Dialect.V4, job=draft.name, now=0)
+        text, changes = translated(with_seconds, zone, Dialect.V4, job=draft.name, now=0)
     except ValueError as error:
         raise ValueError(f"spec.schedule: {error}") from error
     draft.changes += [change for change in changes if change.kind is not ChangeKind.NAMED_ZONE]
-    draft.document |= {"schedule": text.removeprefix("0 ") if not named else text, "timezone": zone}
+    draft.document |= {"schedule": text.removeprefix("0 ") if not is_macro else text, "timezone": zone}
     draft.source_fires = controller_fires(schedule, zone)
 
 
@@ -186,26 +196,27 @@ def split_zone(schedule: str, zone: str) -> tuple[str, str]:
 
 
 def controller_fires(schedule: str, zone: str) -> SourceFires | None:
-    """Return the fires of a CronJob; None if they count from its last one."""
+    """Return a function that computes a CronJob's fires. Return None for `@every`, which counts from the last fire."""
     if schedule.startswith("@every"):
         return None
-    fields = NAMED.get(schedule, f"0 {schedule}")  # the controller also uses the zone for names
+    fields = NAMED.get(schedule, f"0 {schedule}")  # the controller also uses the zone for macros such as @daily
     return lambda after, count: fires(fields, zone, Dialect.V4, job="", after=after, count=count)
 
 
-def _policies(draft: JobDraft, spec: Object, job: Object) -> None:
+def _convert_policies(draft: JobDraft, spec: Object, job: Object) -> None:
     policy = text_at(spec, "concurrencyPolicy") or "Allow"
-    if policy not in _POLICIES:
-        raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_POLICIES)}")
+    if policy not in _CONCURRENCY_POLICIES:
+        raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_CONCURRENCY_POLICIES)}")
     deadline = whole_at(spec, "startingDeadlineSeconds")
     window = ANY_AGE if deadline is None else f"{min(deadline, 3650 * 86400)}s"
-    concurrency = _POLICIES[policy]
-    if policy == "Forbid" and deadline is not None and _pauses(draft, deadline * SECOND):
-        # A waiting run has no deadline here.
+    concurrency = _CONCURRENCY_POLICIES[policy]
+    if policy == "Forbid" and deadline is not None and _has_gap_over(draft, deadline * SECOND):
+        # dkronpy's queued runs have no deadline, so skipping the fire is closer to what Kubernetes does.
         concurrency = "forbid"
         late = f"Forbid started a fire up to {deadline} s late when the earlier run had ended"
         draft.note(ChangeKind.MEANING, f"{late} (startingDeadlineSeconds); here it is skipped")
     retries = whole_at(job, "backoffLimit")
+    # The default of 6 retries and their delays are those of Kubernetes' Job controller.
     draft.document |= {
         "concurrency": concurrency,
         "catchup": {"window": window, "policy": "latest"},
@@ -217,9 +228,9 @@ def _policies(draft: JobDraft, spec: Object, job: Object) -> None:
         draft.note(ChangeKind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
 
 
-def _pauses(draft: JobDraft, span: int) -> bool:
-    """Whether more than `span` (ns) can lie between two fires, judged by the first ones after 1970."""
+def _has_gap_over(draft: JobDraft, span: DurationNs) -> bool:
+    """Return whether two consecutive fires can be more than `span` apart, judging by the first fires after 1970."""
     if draft.source_fires is None:
         return parse_duration(draft.schedule.rpartition(" ")[2]) > span
-    few_then_more = (draft.source_fires(0, count) for count in (2, 20))  # two are nearly always enough
-    return any(after - before > span for times in few_then_more for before, after in pairwise(times))
+    samples = (draft.source_fires(0, count) for count in (2, 20))  # two are nearly always enough
+    return any(after - before > span for times in samples for before, after in pairwise(times))

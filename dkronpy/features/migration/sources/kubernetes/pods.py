@@ -1,11 +1,11 @@
-"""Reads the pods of CronJobs."""
+"""Converts the pod of a Kubernetes CronJob to the executor and options of a dkronpy job, for `importer.py`."""
 
 from __future__ import annotations
 
 import json
 import re
 from collections.abc import Mapping
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from dkronpy.core.values.fields import check_env_name
 from dkronpy.core.values.scalars import text_of
@@ -13,26 +13,17 @@ from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.mapped import JobDraft, argument_list
 from dkronpy.util.files.documents import with_texts
+from dkronpy.util.kubernetes.objects import Object, object_at
 
 # ---- Reads the fields of Kubernetes' objects. The functions raise ValueError that names the field.
 
-Object = Mapping[str, Any]
-_DEFAULTS: Final = {"completions": 1, "parallelism": 1}
-"""Values with no effect."""
-_BOOLEANS: Final = {
+_DEFAULT_VALUES: Final = {"completions": 1, "parallelism": 1}
+"""A field with its default value has no effect, so it isn't reported as left out."""
+_YAML_BOOLEANS: Final = {
     **dict.fromkeys(("y", "yes", "true", "on"), True),
     **dict.fromkeys(("n", "no", "false", "off"), False),
 }
 """Booleans of YAML 1.1, which Kubernetes reads."""
-
-
-def object_at(source: Object, key: str, path: str = "") -> Object:
-    value = source.get(key)
-    if value is None:
-        return {}
-    if not isinstance(value, dict):
-        raise ValueError(f"{path}{key}: must be an object")
-    return value
 
 
 def objects_at(source: Object, key: str) -> list[Object]:
@@ -46,16 +37,16 @@ def text_at(source: Object, key: str) -> str:
     value = source.get(key)
     if value is None:
         return ""
-    if (written := text_of(value)) is None:
+    if (text := text_of(value)) is None:
         raise ValueError(f"{key}: must be a string")
-    return written
+    return text
 
 
 def boolean_at(source: Object, key: str) -> bool:
     text = text_at(source, key)
-    if text.lower() not in ("", *_BOOLEANS):
+    if text.lower() not in ("", *_YAML_BOOLEANS):
         raise ValueError(f"{key}: {text[:80]!r} must be true or false")
-    return _BOOLEANS.get(text.lower(), False)
+    return _YAML_BOOLEANS.get(text.lower(), False)
 
 
 def whole_at(source: Object, key: str) -> int | None:
@@ -65,38 +56,38 @@ def whole_at(source: Object, key: str) -> int | None:
     return int(text.partition(".")[0]) if text else None
 
 
-def note_left_out(draft: JobDraft, section: Object, known: frozenset[str], path: str) -> None:
+def note_left_out(draft: JobDraft, section: Object, imported: frozenset[str], path: str) -> None:
     """Report the fields of an object that are not imported."""
     for key, value in section.items():
-        if key not in known and value not in (None, [], {}) and _DEFAULTS.get(key) != value:
+        if key not in imported and value not in (None, [], {}) and _DEFAULT_VALUES.get(key) != value:
             draft.note(ChangeKind.LEFT_OUT, f"{path}{key} is not imported")
 
 
-# ---- Turns the pod of a CronJob into what a job runs: a Job in the cluster, or a command on the node.
+# ---- Converts the pod to a job that still runs in Kubernetes, or to a command on a dkronpy node.
 
 CLUSTER: Final = "kubernetes"
-"""The runtime that keeps the whole pod: the executor of this name."""
-_REFERENCE: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
-_POD: Final = frozenset({"containers", "restartPolicy", "terminationGracePeriodSeconds"})
-_CONTAINER: Final = frozenset({"name", "image", "command", "args", "env", "workingDir"})
+"""With this `--runtime`, the whole pod is kept, and the executor of the same name runs it."""
+_VARIABLE_PATTERN: Final = re.compile(r"\$\$|\$\(([A-Za-z_][A-Za-z0-9_.-]*)\)")
+_IMPORTED_POD_FIELDS: Final = frozenset({"containers", "restartPolicy", "terminationGracePeriodSeconds"})
+_IMPORTED_CONTAINER_FIELDS: Final = frozenset({"name", "image", "command", "args", "env", "workingDir"})
 
 
 def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime: str) -> None:
-    """Add the executor and its config to a job. Without a runtime, it is a command if the pod has just one. Raises
-    ValueError."""
+    """Add the executor and its options to a job. Without a `runtime`, a pod that has one container with an explicit
+    command becomes a plain command. Raises ValueError."""
     job = object_at(job_template, "spec", "spec.jobTemplate.")
     pod = object_at(object_at(job, "template", "jobTemplate.spec."), "spec", "template.")
     containers = objects_at(pod, "containers")
     if not containers:
         raise ValueError("template.spec.containers: is missing: write at least one container")
     if runtime == CLUSTER:
-        executor, config = CLUSTER, _in_cluster(job_template, namespace)
+        executor, config = CLUSTER, _build_kubernetes_config(job_template, namespace)
     elif not runtime and (len(containers) > 1 or not containers[0].get("command")):
-        executor, config = CLUSTER, _in_cluster(job_template, namespace)
-        why = "it has several containers" if len(containers) > 1 else "its command is inside its image"
-        draft.note(ChangeKind.MEANING, f"{why}, so it still runs in the cluster: its nodes must be agents there")
+        executor, config = CLUSTER, _build_kubernetes_config(job_template, namespace)
+        reason = "it has several containers" if len(containers) > 1 else "its command is inside its image"
+        draft.note(ChangeKind.MEANING, f"{reason}, so it still runs in the cluster: its nodes must be agents there")
     else:
-        executor, config = "shell", _on_node(draft, pod, runtime)
+        executor, config = "shell", _build_shell_config(draft, pod, runtime)
     if (limit := whole_at(job, "activeDeadlineSeconds")) is not None:
         config["timeout"] = f"{limit}s"
         draft.note(ChangeKind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one")
@@ -109,25 +100,23 @@ def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime:
     draft.document |= {"executor": executor, "executor_config": config}
 
 
-def _in_cluster(job_template: Object, namespace: str) -> Json:
-    template = _described(job_template["spec"]["template"])
-    if metadata := _metadata(job_template):
+def _build_kubernetes_config(job_template: Object, namespace: str) -> Json:
+    pod_template = job_template["spec"]["template"]
+    template: Json = {"spec": pod_template["spec"]}
+    if metadata := _extract_metadata(pod_template):
+        template = {"metadata": metadata, **template}
+    if metadata := _extract_metadata(job_template):
         template = {"metadata": metadata, "spec": {"template": template}}
     config = {"template": json.dumps(with_texts(template), ensure_ascii=False, indent=2)}
     return {**config, "namespace": namespace} if namespace else config
 
 
-def _described(pod_template: Object) -> Json:
-    metadata = _metadata(pod_template)
-    return {**({"metadata": metadata} if metadata else {}), "spec": pod_template["spec"]}
-
-
-def _metadata(source: Object) -> Json:
+def _extract_metadata(source: Object) -> Json:
     metadata = object_at(source, "metadata")
     return {key: metadata[key] for key in ("labels", "annotations") if metadata.get(key)}
 
 
-def _on_node(draft: JobDraft, pod: Object, runtime: str) -> Json:
+def _build_shell_config(draft: JobDraft, pod: Object, runtime: str) -> Json:
     containers = objects_at(pod, "containers")
     if len(containers) != 1:
         fix = "use --runtime kubernetes to keep them all"
@@ -135,9 +124,9 @@ def _on_node(draft: JobDraft, pod: Object, runtime: str) -> Json:
             f"template.spec.containers: it has {len(containers)} containers, but a job runs one command: {fix}"
         )
     container = containers[0]
-    env = _env(draft, container)
-    command = _words(container, "command", env)
-    arguments = _words(container, "args", env)
+    env = _convert_env(draft, container)
+    command = _read_arguments(container, "command", env)
+    arguments = _read_arguments(container, "args", env)
     image, folder = text_at(container, "image"), text_at(container, "workingDir")
     if runtime:
         line = [*runtime.split(), "run", "--rm", *(f"--env={name}" for name in env)]
@@ -152,12 +141,12 @@ def _on_node(draft: JobDraft, pod: Object, runtime: str) -> Json:
             ChangeKind.MEANING,
             f"it ran in the image {image}; here the command must be installed on the nodes, unless you set --runtime",
         )
-    note_left_out(draft, pod, _POD, "template.spec.")
-    note_left_out(draft, container, _CONTAINER, "template.spec.containers[0].")
+    note_left_out(draft, pod, _IMPORTED_POD_FIELDS, "template.spec.")
+    note_left_out(draft, container, _IMPORTED_CONTAINER_FIELDS, "template.spec.containers[0].")
     return config
 
 
-def _env(draft: JobDraft, container: Object) -> dict[str, str]:
+def _convert_env(draft: JobDraft, container: Object) -> dict[str, str]:
     env: dict[str, str] = {}
     for index, entry in enumerate(objects_at(container, "env")):
         name = text_at(entry, "name")
@@ -171,18 +160,18 @@ def _env(draft: JobDraft, container: Object) -> dict[str, str]:
                 ChangeKind.LEFT_OUT, f"env {name} came from {source}, which the import can't read: set it yourself"
             )
         else:
-            env[name] = _replaced(text_at(entry, "value"), env)
+            env[name] = _expand_variables(text_at(entry, "value"), env)
     return env
 
 
-def _words(container: Object, key: str, env: Mapping[str, str]) -> list[str]:
+def _read_arguments(container: Object, key: str, env: Mapping[str, str]) -> list[str]:
     value: object = container.get(key) or []
     words = [text_of(word) for word in cast("list[object]", value)] if isinstance(value, list) else [None]
     if None in words:
         raise ValueError(f"template.spec.containers[0].{key}: must be a list of strings")
-    return [_replaced(word, env) for word in words if word is not None]
+    return [_expand_variables(word, env) for word in words if word is not None]
 
 
-def _replaced(text: str, env: Mapping[str, str]) -> str:
+def _expand_variables(text: str, env: Mapping[str, str]) -> str:
     """Replace `$(NAME)` with the value of an earlier variable, and `$$` with a dollar sign."""
-    return _REFERENCE.sub(lambda match: env.get(match[1], match[0]) if match[1] else "$", text)
+    return _VARIABLE_PATTERN.sub(lambda match: env.get(match[1], match[0]) if match[1] else "$", text)

@@ -1,6 +1,7 @@
-"""What the objects of Kubernetes say about the runs of a CronJob.
+"""Reconstructs the runs of a Kubernetes CronJob from its Jobs, so that they can be compared with the dkronpy job that
+replaces it. A *fire* is a time at which the CronJob is due.
 
-Source: the API reference of batch/v1, and the controller of Kubernetes 1.34."""
+Sources: the API reference of batch/v1, and the CronJob controller of Kubernetes 1.34."""
 
 from __future__ import annotations
 
@@ -11,22 +12,22 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.values.times import parse_rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import MINUTE, SECOND, TimeNs
 from dkronpy.features.migration.model.move import Observation, OldRun, Subject
 from dkronpy.features.migration.sources.kubernetes.importer import controller_fires, split_zone
 
 SWITCHED: Final = "dkronpy/switched"
-"""A CronJob's annotation that says when it was last suspended or resumed from here."""
-_SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-"""A Job's annotation since Kubernetes 1.28."""
-_INSTANTIATE: Final = "cronjob.kubernetes.io/instantiate"
+"""This annotation on a CronJob says when dkronpy last suspended or resumed it."""
+_SCHEDULED_ANNOTATION: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+"""Since Kubernetes 1.28, this annotation on a Job has its fire."""
+_INSTANTIATE_ANNOTATION: Final = "cronjob.kubernetes.io/instantiate"
 
 
-def _time(text: str | None) -> int:
+def _parse_time(text: str | None) -> TimeNs:
     return parse_rfc3339(text) if text else 0
 
 
-class _Owner(msgspec.Struct):
+class _OwnerReference(msgspec.Struct):
     kind: str
     name: str
 
@@ -37,7 +38,7 @@ class _ObjectMeta(msgspec.Struct, rename="camel"):
     resource_version: str = ""
     creation_timestamp: str | None = None
     annotations: dict[str, str] = {}
-    owner_references: list[_Owner] = []
+    owner_references: list[_OwnerReference] = []
 
 
 class _JobCondition(msgspec.Struct, rename="camel"):
@@ -51,33 +52,34 @@ class _BatchStatus(msgspec.Struct):
 
 
 class BatchJob(msgspec.Struct):
-    """A Job. Times are in ns, but whole seconds."""
+    """A Kubernetes Job. Its times are precise to a second."""
 
     metadata: _ObjectMeta
     status: _BatchStatus = msgspec.field(default_factory=_BatchStatus)
 
     @property
     def cron_job(self) -> str:
-        """The name of the CronJob that owns it, if any."""
+        """The name of the CronJob that owns the Job, or ""."""
         return next((owner.name for owner in self.metadata.owner_references if owner.kind == "CronJob"), "")
 
     @property
-    def fire(self) -> int | None:
-        """None if somebody has created it by hand."""
+    def fire(self) -> TimeNs | None:
+        """The time for which the Job was scheduled, or None if a user created it."""
         annotations = self.metadata.annotations
-        if annotations.get(_INSTANTIATE) == "manual":
+        if annotations.get(_INSTANTIATE_ANNOTATION) == "manual":
             return None
-        if _SCHEDULED in annotations:
-            return _time(annotations[_SCHEDULED])
+        if _SCHEDULED_ANNOTATION in annotations:
+            return _parse_time(annotations[_SCHEDULED_ANNOTATION])
+        # Older versions only have the fire in the Job's name, in minutes since 1970.
         minutes = re.fullmatch(rf"{re.escape(self.cron_job)}-(\d{{8}})", self.metadata.name)
-        return int(minutes[1]) * 60 * SECOND if minutes else None
+        return int(minutes[1]) * MINUTE if minutes else None
 
     @property
     def run(self) -> OldRun:
-        created = _time(self.metadata.creation_timestamp)
+        created = _parse_time(self.metadata.creation_timestamp)
         for condition in self.status.conditions:
             if condition.type in ("Complete", "Failed") and condition.status == "True":
-                finished = _time(condition.last_transition_time) or created
+                finished = _parse_time(condition.last_transition_time) or created
                 return OldRun(created, fire=self.fire, finished=finished, success=condition.type == "Complete")
         return OldRun(created, fire=self.fire, running=True)
 
@@ -106,7 +108,7 @@ class _CronStatus(msgspec.Struct, rename="camel"):
 
 
 class CronJob(msgspec.Struct):
-    """Times are in ns, and 0 stands for never."""
+    """A Kubernetes CronJob. A time of 0 means never."""
 
     metadata: _ObjectMeta
     spec: _CronSpec
@@ -114,62 +116,65 @@ class CronJob(msgspec.Struct):
 
     @classmethod
     def guessed(cls, subject: Subject) -> CronJob:
-        """Return a stand-in for one that a file lacks. Any of its Jobs may be the oldest that it keeps."""
+        """Return a stand-in for a CronJob whose Jobs are in a saved file without it. Its history limits are unknown, so
+        they are set to 1: any Job older than those in the file may have been deleted."""
         spec = _CronSpec(subject.counterpart.schedule or "@every", subject.job.timezone)
         spec.successful_jobs_history_limit = spec.failed_jobs_history_limit = 1
         return cls(_ObjectMeta(subject.counterpart.name), spec)
 
     @property
-    def created(self) -> int:
-        return _time(self.metadata.creation_timestamp)
+    def created(self) -> TimeNs:
+        return _parse_time(self.metadata.creation_timestamp)
 
     @property
-    def switched(self) -> int:
-        return _time(self.metadata.annotations.get(SWITCHED))
+    def switched(self) -> TimeNs:
+        return _parse_time(self.metadata.annotations.get(SWITCHED))
 
     @property
-    def scheduled(self) -> int:
-        """The controller starts no fire up to this time any more."""
-        return _time(self.status.last_schedule_time)
+    def scheduled(self) -> TimeNs:
+        """The controller starts no more Jobs for fires up to this time."""
+        return _parse_time(self.status.last_schedule_time)
 
     @property
     def zone(self) -> str:
-        """Empty if it is the controller's, which is taken to be UTC."""
+        """The CronJob's time zone, or "" for the controller's zone, which is assumed to be UTC."""
         return split_zone(self.spec.schedule, self.spec.time_zone or "")[1]
 
-    def fires(self, after: int, count: int) -> list[int] | None:
-        """Return its next fires; None if they can't be computed."""
+    def fires(self, after: TimeNs, count: int) -> list[TimeNs] | None:
+        """Return the next `count` fires, or None if they can't be computed."""
         fires = controller_fires(split_zone(self.spec.schedule, "")[0], self.zone or "UTC")
         return fires(after, count) if fires else None
 
-    def last_fire(self, jobs: Iterable[BatchJob]) -> int:
-        """Return the newest fire that it has started, or has been told to leave out."""
+    def last_fire(self, jobs: Iterable[BatchJob]) -> TimeNs:
+        """Return the newest fire that the CronJob has started, or that it was set to skip."""
         return max([self.scheduled, *(job.fire or 0 for job in jobs)])
 
-    def next_fire(self, jobs: Iterable[BatchJob], now: int) -> int | None:
-        """Return the oldest fire that it can still start, which may be overdue; None if that is unknown."""
+    def next_fire(self, jobs: Iterable[BatchJob], now: TimeNs) -> TimeNs | None:
+        """Return the oldest fire that the CronJob can still start, which may be overdue, or None if that is unknown."""
         deadline = self.spec.starting_deadline_seconds
         expired = 0 if deadline is None else now - (deadline + 1) * SECOND
-        return next(iter(self.fires(max(self.last_fire(jobs), self.created, expired), 1) or ()), None)
+        fires = self.fires(max(self.last_fire(jobs), self.created, expired), 1)
+        return fires[0] if fires else None
 
 
-def observation_of(subject: Subject, cron_job: CronJob, jobs: Sequence[BatchJob], until: int) -> Observation:
-    """Return the runs that a CronJob's Jobs stand for, without exit codes and outputs."""
+def observation_of(subject: Subject, cron_job: CronJob, jobs: Sequence[BatchJob], until: TimeNs) -> Observation:
+    """Return a CronJob's runs, without exit codes and output, and the period for which the list is complete."""
     runs = [job.run for job in jobs if job.fire is not None]
     last = cron_job.scheduled
-    if last > cron_job.switched and all(run.fire != last for run in runs):  # its Job is gone
+    if last > cron_job.switched and all(run.fire != last for run in runs):  # the last Job has been deleted
         runs.append(OldRun(last, fire=last))
     since = max(subject.since, cron_job.created)
-    doubtful = _deleted_until(cron_job, jobs, until)
-    if doubtful > since:
+    deleted_until = _find_cleanup_horizon(cron_job, jobs, until)
+    # An old fire without a Job may have run and been cleaned up. The period then begins after such fires.
+    if deleted_until > since:
         fires = cron_job.fires(since, len(runs) + 1)
-        if fires is None or {fire for fire in fires if fire <= doubtful} - {run.fire for run in runs}:
-            since = doubtful
+        if fires is None or {fire for fire in fires if fire <= deleted_until} - {run.fire for run in runs}:
+            since = deleted_until
     within = sorted((run for run in runs if since < run.started <= until), key=lambda run: run.started)
     return Observation(subject.job.name, since, max(since, until), tuple(within), timezone=cron_job.zone)
 
 
-def _deleted_until(cron_job: CronJob, jobs: Sequence[BatchJob], now: int) -> int:
+def _find_cleanup_horizon(cron_job: CronJob, jobs: Sequence[BatchJob], now: TimeNs) -> TimeNs:
     """Return the time up to which Kubernetes may have deleted Jobs."""
     spec, last = cron_job.spec, cron_job.scheduled
     times = [last if spec.concurrency_policy == "Replace" else 0]

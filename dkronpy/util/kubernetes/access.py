@@ -1,0 +1,192 @@
+"""Finds the address of Kubernetes' API server and the credentials for it: in a kubeconfig, or in the service account of
+the pod that this process runs in."""
+
+from __future__ import annotations
+
+import json
+import os
+import ssl
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from dkronpy.util.files.documents import parse_one
+from dkronpy.util.files.text import read_text
+from dkronpy.util.net.hosts import join_host_port
+from dkronpy.util.tls.outgoing import TlsFiles, client_context, renewed_context
+
+SERVICE_ACCOUNT_DIRECTORY: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+
+
+class KubernetesAccessError(Exception):
+    """There is neither a usable kubeconfig nor a service account. The message names the fix."""
+
+
+def find_service_account_problem() -> str:
+    """Return why this process has no service account, or "" if it has one."""
+    if not os.environ.get("KUBERNETES_SERVICE_HOST"):
+        return "the agent runs in no Kubernetes cluster: run it in a pod"
+    if not (SERVICE_ACCOUNT_DIRECTORY / "token").exists():
+        return "the agent's pod has no token of a service account: set automountServiceAccountToken to true"
+    return ""
+
+
+class ServiceAccount:
+    """Access as this pod's service account. Kubernetes renews its files, so they are read again at each use."""
+
+    def __init__(self) -> None:
+        """Raises ValueError if there is no account, and OSError if the cluster's CA certificate can't be read."""
+        if problem := find_service_account_problem():
+            raise ValueError(problem)
+        port = os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
+        self.url = f"https://{join_host_port(os.environ['KUBERNETES_SERVICE_HOST'], port)}"
+        self.tls = renewed_context("the API server", TlsFiles(ca=SERVICE_ACCOUNT_DIRECTORY / "ca.crt"))
+
+    @property
+    def token(self) -> str:
+        return (SERVICE_ACCOUNT_DIRECTORY / "token").read_text().strip()
+
+    @property
+    def namespace(self) -> str:
+        return (SERVICE_ACCOUNT_DIRECTORY / "namespace").read_text().strip()
+
+
+class KubeconfigAccess(NamedTuple):
+    """Access by a kubeconfig's current context. `token` is empty if a client certificate identifies the user."""
+
+    url: str
+    token: str
+    namespace: str
+    tls: ssl.SSLContext
+
+
+ApiAccess: TypeAlias = ServiceAccount | KubeconfigAccess
+
+
+class _KubeCluster(msgspec.Struct, rename="kebab"):
+    server: str
+    certificate_authority: str = ""
+    certificate_authority_data: bytes = b""
+    insecure_skip_tls_verify: bool = False
+
+
+class _CredentialPlugin(msgspec.Struct, rename="camel"):
+    """A program that prints credentials, as for the clusters of AWS, Azure and Google."""
+
+    api_version: str
+    command: str
+    args: list[str] | None = None
+    env: list[dict[str, str]] | None = None
+
+
+class _ExecCredentialStatus(msgspec.Struct, rename="camel"):
+    token: str = ""
+    client_certificate_data: str = ""
+    client_key_data: str = ""
+
+
+class _ExecCredential(msgspec.Struct):
+    status: _ExecCredentialStatus
+
+
+class _KubeUser(msgspec.Struct, rename="kebab"):
+    token: str = ""
+    token_file: str = msgspec.field(default="", name="tokenFile")
+    client_certificate: str = ""
+    client_certificate_data: bytes = b""
+    client_key: str = ""
+    client_key_data: bytes = b""
+    exec: _CredentialPlugin | None = None
+
+
+class _KubeContext(msgspec.Struct):
+    cluster: str
+    user: str = ""
+    namespace: str = ""
+
+
+class _Kubeconfig(msgspec.Struct, rename="kebab"):
+    current_context: str
+    contexts: list[dict[str, Any]]
+    clusters: list[dict[str, Any]]
+    users: list[dict[str, Any]] | None = None
+
+
+def find_access(kubeconfig: str, fix: str) -> ApiAccess:
+    """Use the kubeconfig if it exists, and otherwise the pod's service account. Raises KubernetesAccessError, in whose
+    message `fix` tells the user how to name another kubeconfig."""
+    path = Path(os.path.expanduser(kubeconfig or "~/.kube/config"))
+    if os.path.exists(path):  # Path.exists would raise without permission
+        return _read_kubeconfig(path)
+    try:
+        return ServiceAccount()
+    except (OSError, ValueError) as error:
+        raise KubernetesAccessError(f"{path} doesn't exist, and {error}, or {fix}") from error
+
+
+def _read_kubeconfig(path: Path) -> KubeconfigAccess:
+    folder = path.absolute().parent
+    try:
+        config = msgspec.convert(parse_one(read_text(path)), _Kubeconfig)
+        context = msgspec.convert(_find_entry(config.contexts, "context", config.current_context), _KubeContext)
+        cluster = msgspec.convert(_find_entry(config.clusters, "cluster", context.cluster), _KubeCluster)
+        user = msgspec.convert(_find_entry(config.users or (), "user", context.user) if context.user else {}, _KubeUser)
+        if user.exec is not None:
+            user = _run_credential_plugin(user.exec, folder)
+        token = read_text(folder / user.token_file).strip() if user.token_file else user.token
+        tls = _load_tls_context(cluster, user, folder)
+        return KubeconfigAccess(cluster.server.rstrip("/"), token, context.namespace or "default", tls)
+    except (OSError, ValueError, msgspec.DecodeError) as error:
+        raise KubernetesAccessError(f"{path} can't be used: {error}: try it with kubectl get pods") from error
+
+
+def _find_entry(entries: Sequence[dict[str, Any]], kind: str, name: str) -> object:
+    for entry in entries:
+        if entry.get("name") == name:
+            return entry.get(kind)
+    raise ValueError(f'it has no {kind} "{name}"')
+
+
+def _run_credential_plugin(plugin: _CredentialPlugin, folder: Path) -> _KubeUser:
+    """Return the credentials that a plug-in prints. Raises OSError, ValueError and msgspec.DecodeError."""
+    request = {"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": {"interactive": False}}
+    variables = {entry.get("name", ""): entry.get("value", "") for entry in plugin.env or ()}
+    result = subprocess.run(
+        [folder / plugin.command if "/" in plugin.command else plugin.command, *(plugin.args or ())],
+        env={**os.environ, **variables, "KUBERNETES_EXEC_INFO": json.dumps(request)},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        check=False,
+    )
+    if result.returncode:
+        raise ValueError(f"{plugin.command} failed: {result.stderr.decode(errors='replace').strip()[-500:]}")
+    issued = msgspec.json.decode(result.stdout, type=_ExecCredential).status
+    certificate, key = issued.client_certificate_data.encode(), issued.client_key_data.encode()
+    return _KubeUser(issued.token, client_certificate_data=certificate, client_key_data=key)
+
+
+def _load_tls_context(cluster: _KubeCluster, user: _KubeUser, folder: Path) -> ssl.SSLContext:
+    with tempfile.TemporaryDirectory() as temporary:  # ssl reads keys only from files
+
+        def as_file(name: str, data: bytes, path: str) -> Path | None:
+            if not data:
+                return folder / path if path else None
+            Path(temporary, name).write_bytes(data)
+            return Path(temporary, name)
+
+        files = TlsFiles(
+            as_file("certificate-authority-data", cluster.certificate_authority_data, cluster.certificate_authority),
+            as_file("client-certificate-data", user.client_certificate_data, user.client_certificate),
+            as_file("client-key-data", user.client_key_data, user.client_key),
+        )
+        try:
+            context = client_context("the API server", files)
+        except OSError as error:  # without the random directory, callers can recognise a repeated error
+            raise OSError(str(error).replace(f"{temporary}/", "")) from error
+    if cluster.insecure_skip_tls_verify:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
