@@ -1,4 +1,4 @@
-"""The composition root: builds the parts of one node, starts them in order, watches them and stops them in order."""
+"""The agent is the main process of a node (`dkron agent`). This package builds, starts and stops its components."""
 
 from __future__ import annotations
 

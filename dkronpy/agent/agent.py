@@ -1,4 +1,5 @@
-"""The agent process of a node: runner, gossip and RPC port, and on a server the parts in `server.py`."""
+"""The agent, the main process of a node. It joins the cluster by gossip, serves the RPC port, and passes jobs to the
+*runner*, a separate process. On a server it also runs the components in `server/`, such as the store and the API."""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ from dkronpy.agent.heritage import check_working_directory, reset_signals
 from dkronpy.agent.limits import limits_of
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.loop import AgentLoop
-from dkronpy.agent.server import Server
+from dkronpy.agent.server.server import Server
 from dkronpy.agent.startup import check_port, join, lock, private_directory, statsd_sinks, tags_of, with_tag, writing
 from dkronpy.agent.status import Health, Systemd, log_node
 from dkronpy.api.app import UPKEEP
@@ -62,25 +63,24 @@ from dkronpy.util.threads import Threads
 log = logging.getLogger(__name__)
 
 HANDOVER = 5.0
-"""Seconds that a stopping leader has to finish its step and to see another server lead."""
+"""How long a stopping leader may take to commit its last decisions and to see another server lead."""
 LEAVING = 3.0
-"""Seconds to tell the other members that this node is leaving."""
 WAITING = 10.0
-"""Seconds after which a server that waits for others counts as started. Otherwise, a script that starts them one after
-another would hang."""
+"""After this time, a server that waits for other servers reports to systemd that it has started. Otherwise, a script
+that starts the servers one after another would hang."""
 
 
 def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:
     """Run the node until TERM, INT or `leave` stops it. Return the exit code.
 
-    `reload` reads the configuration again, for HUP. `hung_up` says whether a HUP came before the node could handle
+    `reload` reads the configuration again, for HUP. `had_sighup` says whether a HUP came before the node could handle
     it."""
     settings = loaded.settings
-    withhold()  # before there are other threads
+    withhold()  # capabilities belong to a thread, so this must come before any other thread starts
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     for warning in loaded.warnings:
         log.warning("%s", warning)
-    gc.disable()  # until everything is loaded
+    gc.disable()  # speeds up loading; it is enabled again once the node is ready
     # The threads of the store and the history work in short steps between system calls. By default, each step could
     # wait 5 ms for the interpreter.
     sys.setswitchinterval(0.0005)
@@ -94,15 +94,15 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
         return 1
 
 
-async def _run(settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:
+async def _run(settings: Settings, reload: Callable[[], Loaded], had_sighup: Callable[[], bool]) -> int:
     async with AsyncExitStack() as stack:
-        agent = Agent(settings, reload, hung_up, await stack.enter_async_context(open_session()))
+        agent = Agent(settings, reload, had_sighup, await stack.enter_async_context(open_session()))
         await agent.start(stack)
         return await agent.serve()
 
 
 class Agent:
-    """Starts and stops the parts of one node. The API sees the cluster through it (`Cluster`)."""
+    """Starts and stops the components of one node. It also implements the API's view of the cluster."""
 
     def __init__(
         self, settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool], session: ClientSession
@@ -110,10 +110,10 @@ class Agent:
         """`session` makes the connections to other nodes."""
         self.settings = settings
         self._reload = reload
-        self._hung_up = hung_up
-        self._supervisor = Systemd(os.environ)
+        self._had_sighup = hung_up
+        self._systemd = Systemd(os.environ)
         self._stop = asyncio.Event()
-        self._to_reload = asyncio.Event()
+        self._reload_requested = asyncio.Event()
         self._leaving = False
         self._certificates = Certificates(settings)
         self._metrics = Metrics(
@@ -122,9 +122,9 @@ class Agent:
         self._metrics.issues.set_function(lambda: len(self._health.issues))
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
             self._metrics.registry.register(gauge)
-        self._changed = asyncio.Event()
+        self._members_event = asyncio.Event()
         self._limits = NO_LIMITS
-        """What may run here, from `start` on."""
+        """Which users, executors and commands this node allows. `start` reads them from the settings."""
         self._node = Node(
             settings.node_name,
             settings.data_dir / "spool",
@@ -133,7 +133,7 @@ class Agent:
             trigger_dir=settings.trigger_dir.absolute(),
             limits=lambda: self._limits,
         )
-        self._executors = Executors(lambda name: not self._limits.executor_refusal(name), self._new_executors)
+        self._executors = Executors(lambda name: not self._limits.executor_refusal(name), self._on_executors_changed)
         self._gossip = Gossip(
             GossipSettings(
                 name=settings.node_name,
@@ -144,31 +144,31 @@ class Agent:
                 profile=PROFILES[settings.profile],
                 key=settings.encrypt,
             ),
-            on_change=self._members_changed,
-            on_event=self._hear,
+            on_change=self._on_members_changed,
+            on_event=self._on_gossip_event,
         )
-        self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._announce)
-        """Only for a node that is no server: a server obeys the leader of its own store."""
+        self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._publish_tags)
+        """Keeps a worker node from obeying the leader of another cluster. A server checks against its own store."""
         self._server: Server | None = None
-        self._logging: set[asyncio.Task[None]] = set()
-        """Tasks that log the status: the event loop alone does not keep them."""
-        self._checkup = Checkup(self._node, self._certificates, settings.data_dir)
+        self._status_tasks: set[asyncio.Task[None]] = set()
+        """The tasks that log the status. The event loop only keeps weak references to tasks."""
+        self._diagnostics = Checkup(self._node, self._certificates, settings.data_dir)
         if settings.server:
             self._server = Server(
                 lambda: self.settings,
                 self._node,
                 self._nodes,
                 self.members,
-                self._changed,
+                self._members_event,
                 self._metrics,
                 self._gossip,
-                self._announce,
+                self._publish_tags,
                 Dialer(session, self._certificates.rpc),
-                self._checkup,
+                self._diagnostics,
                 FEATURES,
             )
         self._features = [] if self._server is None else self._server.features
-        self._health = Health(self._checkup.faults, tuple if self._server is None else self._server.awaited)
+        self._health = Health(self._diagnostics.faults, tuple if self._server is None else self._server.awaited)
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -179,7 +179,7 @@ class Agent:
         return members if self._server is None else self._server.limited(members)
 
     def _nodes(self) -> Sequence[Member]:
-        """Return the members that run jobs. A plain serf member does not."""
+        """Return the members that run jobs. Other programs that speak Serf's gossip protocol can be members, too."""
         return [m for m in self._gossip.members() if "dkron_version" in m.tags and "rpc_addr" in m.tags]
 
     def leader(self) -> str | None:
@@ -206,13 +206,12 @@ class Agent:
     async def await_lockout(self) -> Sequence[str]:
         return [] if self._replication is None else await self._replication.await_lockout()
 
-    def _members_changed(self) -> None:
-        self._changed.set()
+    def _on_members_changed(self) -> None:
+        self._members_event.set()
         if self._replication is not None:
             self._replication.here.wake()
 
-    def _hear(self, event: str, payload: bytes) -> None:
-        """Handle a gossip event."""
+    def _on_gossip_event(self, event: str, payload: bytes) -> None:
         for feature in self._features:
             feature.hear(event, payload)
 
@@ -231,7 +230,7 @@ class Agent:
     # ---- start
 
     async def start(self, stack: AsyncExitStack) -> None:
-        """Open everything. The stack closes it in reverse order. Raises StartError."""
+        """Open all components. The stack closes them in reverse order. Raises StartError."""
         settings = self.settings
         for sink in self._metrics.sinks:
             stack.callback(sink.close)
@@ -246,8 +245,8 @@ class Agent:
             ports.append((settings.http_host, settings.http_port, "HTTP (http-addr)"))
             if settings.metrics_addr is not None:
                 ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
-        for host, port, what in ports:
-            check_port(host, port, what)
+        for host, port, purpose in ports:
+            check_port(host, port, purpose)
         self._limits = await limits_of(settings)
         await self._executors.look_at_start()
         self._node.describe(self._executors.of_packages)
@@ -259,7 +258,7 @@ class Agent:
         with writing(settings.data_dir):
             if self._server is None:
                 self._fence.load()
-            self._announce()
+            self._publish_tags()
             if self._server is not None:
                 await self._server.open(stack)
             try:
@@ -272,12 +271,12 @@ class Agent:
         """Run until stopped. Return the exit code: 0 after a requested stop, 1 if a part failed."""
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self._asked_to_stop)
-        loop.add_signal_handler(signal.SIGHUP, self._to_reload.set)
+            loop.add_signal_handler(number, self._on_stop_signal)
+        loop.add_signal_handler(signal.SIGHUP, self._reload_requested.set)
         loop.add_signal_handler(signal.SIGUSR1, self._wake_features)
         loop.add_signal_handler(signal.SIGQUIT, self._log_status)
-        if self._hung_up():
-            self._to_reload.set()
+        if self._had_sighup():
+            self._reload_requested.set()
         failed = False
         try:
             async with asyncio.TaskGroup() as group:
@@ -286,17 +285,17 @@ class Agent:
                     self._node.run,
                     self._executors.run,
                     self._health.run,
-                    self._watch_loop,
-                    self._report,
+                    self._monitor_event_loop,
                     self._reload_when_asked,
                 ]
-                parts += [*self._certificates.parts(), *self._checkup.parts()]
+                parts += [*self._certificates.parts(), *self._diagnostics.parts()]
                 if self._server is not None:
                     parts += self._server.parts()
                 if self._replication is not None:
                     parts.append(self._replication.run)
                 tasks = [needed(group, part(), part.__qualname__) for part in parts]
-                tasks.append(needed(group, self._join(), "join", asked=lambda: True))
+                tasks.append(needed(group, statsd.report(self._metrics.sinks, self._metrics.registry), "statsd"))
+                tasks.append(needed(group, join(self._gossip, self.settings), "join", asked=lambda: True))
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:
@@ -317,11 +316,11 @@ class Agent:
 
     async def _serve(self, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        await listen(listeners, self._rpc(), settings.bind_host, settings.rpc_port, self._certificates.rpc)
+        await listen(listeners, self._build_rpc_app(), settings.bind_host, settings.rpc_port, self._certificates.rpc)
         if self._server is None:
             collect_only_new()
             log.info("dkron %s runs jobs", __version__)
-            await self._until_stopped()
+            await self._wait_until_stopped()
         else:
             await self._serve_cluster(self._server, group, listeners)
             if self._replication is not None:
@@ -331,22 +330,22 @@ class Agent:
 
     async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        services = server.services(self, lambda: self._health.issues, self._checkup.warnings)
+        services = server.services(self, lambda: self._health.issues, self._diagnostics.warnings)
         if not await self._wait_for_store(server, services, group):
-            self._supervisor.stopping()
+            self._systemd.stopping()
             return
         collect_only_new()
         leading = needed(group, server.lead(), "leading", asked=self._stop.is_set)
         api = server.api(services)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
         if (address := settings.metrics_addr) is not None:
-            scraped = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
-            await listen(listeners, scraped, address.host, address.port)
+            metrics = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
+            await listen(listeners, metrics, address.host, address.port)
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
-        upkeep = needed(group, api[UPKEEP].run(), "the owners of links")
-        await self._until_stopped()
-        upkeep.cancel()
+        maintenance = needed(group, api[UPKEEP].run(), "the owners of links")
+        await self._wait_until_stopped()
+        maintenance.cancel()
         server.candidacy.stop()
         done, _ = await asyncio.wait([leading], timeout=HANDOVER)
         if not done:
@@ -354,33 +353,34 @@ class Agent:
             leading.cancel()
 
     async def _wait_for_store(self, server: Server, services: Services, group: asyncio.TaskGroup) -> bool:
-        """Return whether the server is ready, or False if it is stopped first. While it waits for other servers, its
-        HTTP port says why."""
+        """Wait until the server is ready, and return false if it is stopped first. While it waits for other servers, a
+        temporary application on the HTTP port tells callers why."""
         ready = group.create_task(server.ready(), name="load")
-        either = [ready, group.create_task(self._stop.wait(), name="stop")]
-        others = group.create_task(server.needs_others(), name="others")
-        await asyncio.wait([*either, others], return_when=asyncio.FIRST_COMPLETED)
-        async with AsyncExitStack() as meanwhile:
-            if not others.cancel():
+        ready_or_stop = [ready, group.create_task(self._stop.wait(), name="stop")]
+        needs_peers = group.create_task(server.needs_others(), name="others")
+        await asyncio.wait([*ready_or_stop, needs_peers], return_when=asyncio.FIRST_COMPLETED)
+        async with AsyncExitStack() as temporary:
+            # `cancel` returns false for a task that has already finished.
+            if not needs_peers.cancel():
                 app = waiting_app(server.waits_for, services)
-                await listen(meanwhile, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
-                await asyncio.wait(either, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
+                await listen(temporary, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
+                await asyncio.wait(ready_or_stop, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
                 if not ready.done():
-                    self._supervisor.ready()
-            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+                    self._systemd.ready()
+            await asyncio.wait(ready_or_stop, return_when=asyncio.FIRST_COMPLETED)
         return not ready.cancel() and ready.exception() is None
 
-    async def _until_stopped(self) -> None:
-        self._supervisor.ready()
+    async def _wait_until_stopped(self) -> None:
+        self._systemd.ready()
         await self._stop.wait()
-        self._supervisor.stopping()
+        self._systemd.stopping()
 
-    def _rpc(self) -> web.Application:
+    def _build_rpc_app(self) -> web.Application:
         keys, name = self._gossip.keys, self.settings.node_name
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
-        app.router.add_get(fault_lane.PATH, fault_lane.handler(name, keys, self._checkup.report))
+        app.router.add_get(fault_lane.PATH, fault_lane.handler(name, keys, self._diagnostics.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
             for path, handler in self._server.lanes().items():
@@ -389,35 +389,30 @@ class Agent:
 
     # ---- the cluster
 
-    async def _join(self) -> None:
-        await join(self._gossip, self.settings)
-
     def _admit_leader(self, store: store_id.StoreId) -> str | None:
-        """Return why this node takes no orders from the leader of that store, or None."""
+        """Return why this node rejects a leader that uses this store, or None to accept the leader."""
         if self._server is None:
             return self._fence.admit(store)
-        return (
-            "the node is a server with an outside store"
-            if self._replication is None
-            else self._replication.admit(store)
-        )
+        if self._replication is None:
+            return "the node is a server with an outside store"
+        return self._replication.admit(store)
 
-    def _announce(self) -> None:
-        """Tell the cluster this node's tags, what it can run, and which store it belongs to."""
+    def _publish_tags(self) -> None:
+        """Publish this node's tags by gossip. They include its executors and the id of its cluster's store."""
         tags = tags_of(self.settings, self._executors.announced)
         if self._server is not None:
             tags = with_tag(tags, cluster_zone.TAG, local_zone())
-        if (store := self._fence.obeyed if self._replication is None else self._replication.store_id) is not None:
+        store = self._fence.obeyed if self._replication is None else self._replication.store_id
+        if store is not None:
             tags = with_tag(tags, store_id.TAG, str(store))
         try:
             self._gossip.set_tags(tags)
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
-            self._checkup.invalid_settings = [f"the tags are invalid: {error}"]
+            self._diagnostics.invalid_settings = [f"the tags are invalid: {error}"]
 
-    def _new_executors(self) -> None:
-        """Handle a change in what this node can run."""
-        self._announce()
+    def _on_executors_changed(self) -> None:
+        self._publish_tags()
         self._node.describe(self._executors.of_packages)
 
     async def _announce_leaving(self) -> None:
@@ -431,7 +426,7 @@ class Agent:
 
     # ---- signals
 
-    def _asked_to_stop(self) -> None:
+    def _on_stop_signal(self) -> None:
         if self._stop.is_set():
             log.warning("asked to stop a second time: exiting at once")
             logging.shutdown()
@@ -452,25 +447,25 @@ class Agent:
             log_node(self._node.in_flight(), time.time_ns())
         else:
             task = asyncio.create_task(self._server.log_status(), name="status")
-            self._logging.add(task)
-            task.add_done_callback(self._logging.discard)
+            self._status_tasks.add(task)
+            task.add_done_callback(self._status_tasks.discard)
 
     async def _reload_when_asked(self) -> None:
         """Handle HUP, until cancelled."""
         files = Threads("the configuration's files")
         while True:
-            await self._to_reload.wait()
-            self._to_reload.clear()
+            await self._reload_requested.wait()
+            self._reload_requested.clear()
             try:
                 new = await files.run(self._reload)
-                self._apply(new, await limits_of(new.settings))
+                self._apply_settings(new, await limits_of(new.settings))
             except ConfigError as error:
                 log.error("the new configuration is invalid, the old one stays in use: %s", error)
-                self._checkup.invalid_settings = [str(error)]
+                self._diagnostics.invalid_settings = [str(error)]
 
-    def _apply(self, new: Loaded, limits: Limits) -> None:
+    def _apply_settings(self, new: Loaded, limits: Limits) -> None:
         """Apply the settings that can change at run time, and log those that can't."""
-        self._checkup.invalid_settings = []
+        self._diagnostics.invalid_settings = []
         reloadable, restart = changes(self.settings, new.settings)
         if restart:
             log.warning("these settings take effect at the next start: %s", ", ".join(sorted(restart)))
@@ -478,8 +473,8 @@ class Agent:
         logs.set_level(self.settings.log_level)
         if limits != self._limits:
             self._limits = limits
-            self._node.detach(self._node.session)  # the leader learns them when the next session begins
-        self._announce()
+            self._node.detach(self._node.session)  # the leader reconnects, and only then learns the limits
+        self._publish_tags()
         self._executors.look_again()
         for feature in self._features:
             feature.reload()
@@ -487,18 +482,15 @@ class Agent:
 
     # ---- housekeeping
 
-    async def _report(self) -> None:
-        await statsd.report(self._metrics.sinks, self._metrics.registry)
-
-    async def _watch_loop(self) -> None:
+    async def _monitor_event_loop(self) -> None:
         """Report to systemd that the event loop works, measure its lag, and count this node's runs."""
         loop = asyncio.get_running_loop()
         while True:
-            worst = 0.0
+            max_lag = 0.0
             for _ in range(10):
                 before = loop.time()
                 await asyncio.sleep(0.1)
-                worst = max(worst, loop.time() - before - 0.1)
-            self._supervisor.alive()
-            self._metrics.loop_lag.set(worst)
+                max_lag = max(max_lag, loop.time() - before - 0.1)
+            self._systemd.alive()
+            self._metrics.loop_lag.set(max_lag)
             self._metrics.running.set(len(self._node.in_flight()))

@@ -1,4 +1,4 @@
-"""Collects what is wrong with a node."""
+"""Collects the faults and warnings of a node, for its health endpoint and for the alarms that servers send to users."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck
 
 
 class Checkup:
-    """Asks the parts of a node for their faults."""
+    """Asks the components of a node for their faults."""
 
     def __init__(self, node: Node, certificates: Certificates, data_dir: Path) -> None:
         self._node = node
@@ -25,9 +25,10 @@ class Checkup:
         self._zone = HostZone()
         self.invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
-        self.checks: dict[str, HealthCheck] = {check.name: check for check in self._own_checks()}
+        self.checks: dict[str, HealthCheck] = {check.name: check for check in self._build_checks()}
 
-    def _own_checks(self) -> list[NodeCheck]:
+    def _build_checks(self) -> list[NodeCheck]:
+        # Each check has the titles of its alarm: for one node, for several nodes, and after the repair.
         node, certificates = self._node, self._certificates
         return [
             NodeCheck(
@@ -85,17 +86,16 @@ class Checkup:
     def add_server(
         self, faults: Callable[[], Faults], warnings: Callable[[], list[str]], checks: Iterable[HealthCheck]
     ) -> None:
-        """Add what only a server has."""
+        """Add the faults, warnings and checks that only a server has."""
         self._server_faults = faults
         self._server_warnings = warnings
         self.checks.update((check.name, check) for check in checks)
 
     def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
-        """Return what must run as long as the node."""
         return [self._disk.run, self._zone.run]
 
     def faults(self) -> Faults:
-        """Return what keeps this node from working."""
+        """Return the faults that keep this node from working, by component."""
         return {
             "runner": [] if self._node.fault is None else [self._node.fault],
             "runner-died": self._node.deaths.faults(),
@@ -104,12 +104,12 @@ class Checkup:
         }
 
     def report(self) -> Faults:
-        """Return what the servers hear of this node: also the faults that deserve an alarm although it still works."""
+        """Return the faults to report to the servers. They include risks, such as a nearly full disk."""
         probed = {name: check.probe() for name, check in self.checks.items() if isinstance(check, NodeCheck)}
         return {**self.faults(), **probed}
 
     def warnings(self) -> list[str]:
-        """Return the faults to expect soon, in words that anybody may read."""
+        """Return warnings about coming faults. They leave out details, because reading them needs no permission."""
         warnings = [
             *self._certificates.warnings(),
             *self._disk.faults,

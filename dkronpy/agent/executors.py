@@ -1,4 +1,4 @@
-"""Finds out what this node can run, besides commands and HTTP requests."""
+"""Keeps track of which executors (plug-ins for kinds of jobs, such as `docker`) this node can run."""
 
 from __future__ import annotations
 
@@ -17,71 +17,77 @@ from dkronpy.util.threads import Threads
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 30.0
-"""Seconds between looks: a package may be installed, or a service start, at any time."""
+"""Scans are repeated, because a package may be installed, or a service start, at any time."""
 AT_START: Final = 5.0
-"""Seconds that a starting agent waits for the first look."""
-_LOOKS: Final = Threads("executors")
+_SCAN_THREADS: Final = Threads("executors")
 
 
 class Executors:
-    """The executors that this node can run now. `allowed` says whether its settings allow one, and `changed` is called
-    when there are others, or other versions."""
+    """Scans for usable executors. `is_allowed` says whether the node's settings allow an executor. `on_change` is
+    called when a scan finds other executors or versions."""
 
-    def __init__(self, allowed: Callable[[str], bool], changed: Callable[[], None]) -> None:
-        self._allowed = allowed
-        self._changed = changed
+    def __init__(self, is_allowed: Callable[[str], bool], on_change: Callable[[], None]) -> None:
+        self._is_allowed = is_allowed
+        self._on_change = on_change
         self._installed: dict[str, Installed] = {}
-        self._had: set[str] = set()
-        self._look_now = asyncio.Event()
+        self._once_runnable: set[str] = set()
+        self._scan_requested = asyncio.Event()
 
     @property
     def runnable(self) -> Sequence[str]:
         """The names of the executors that this node can and may run, sorted."""
-        return sorted(name for name, each in self._installed.items() if not each.missing and self._allowed(name))
+        return sorted(
+            name for name, executor in self._installed.items() if not executor.missing and self._is_allowed(name)
+        )
 
     @property
     def announced(self) -> Sequence[str]:
-        """What the other nodes hear: these names, and with a leading `-` those that it has lost since its start."""
-        return [*self.runnable, *(f"-{name}" for name in sorted(self._had - {*self.runnable}))]
+        """The names for the node's tags: the runnable executors, and `-NAME` for each that has stopped being
+        runnable."""
+        return [*self.runnable, *(f"-{name}" for name in sorted(self._once_runnable - {*self.runnable}))]
 
     @property
     def of_packages(self) -> Sequence[Description]:
-        """Those that don't come with dkronpy, so that servers may not know them."""
+        """The executors from third-party packages. The node describes them to the servers, which may lack them."""
         return [executor.description for executor in self._installed.values() if executor.description.package]
 
     def look_again(self) -> None:
-        """Look now."""
-        self._look_now.set()
+        self._scan_requested.set()
 
     async def look_at_start(self) -> None:
-        """Look for the first time, but don't let a package hold up the agent."""
+        """Scan for the first time, but don't let a slow package delay the node's start."""
         try:
             async with asyncio.timeout(AT_START):
-                await self._look()
+                await self._scan()
         except TimeoutError:
             log.warning("packages with executors take long to load: until they have, this node doesn't run such jobs")
             self.look_again()
 
     async def run(self) -> None:
-        """Look regularly until cancelled."""
+        """Scan regularly until cancelled."""
         while True:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._look_now.wait(), INTERVAL)
-            self._look_now.clear()
-            if await self._look():
-                self._changed()
+                await asyncio.wait_for(self._scan_requested.wait(), INTERVAL)
+            self._scan_requested.clear()
+            if await self._scan():
+                self._on_change()
 
-    async def _look(self) -> bool:
-        """Return whether anything has changed."""
-        before, self._installed = self._installed, await _LOOKS.ask(_installed)
-        for name, now in self._installed.items():
-            if now.missing and now != before.get(name):
-                log.debug("this node can't run %s: %s", name, now.missing)
-        self._had = {name for name in self._had.union(self.runnable) if name in self._installed and self._allowed(name)}
+    async def _scan(self) -> bool:
+        """Scan once, and return whether anything has changed."""
+        before = self._installed
+        self._installed = await _SCAN_THREADS.ask(_load_plugins)
+        for name, executor in self._installed.items():
+            if executor.missing and executor != before.get(name):
+                log.debug("this node can't run %s: %s", name, executor.missing)
+        self._once_runnable = {
+            name
+            for name in self._once_runnable.union(self.runnable)
+            if name in self._installed and self._is_allowed(name)
+        }
         return self._installed != before
 
 
-def _installed() -> dict[str, Installed]:
-    """Find all that packages add, and return the executors."""
+def _load_plugins() -> dict[str, Installed]:
+    """Register all kinds of plug-ins of the installed packages, and return the executors."""
     packaged.learn()
     return found.installed()

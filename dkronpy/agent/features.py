@@ -1,4 +1,5 @@
-"""The list of features. No other part of a server names one."""
+"""Lists the features that plug into a server, such as alerts. No other module of the agent imports a feature's
+class."""
 
 from __future__ import annotations
 
@@ -24,7 +25,8 @@ FEATURES: Final[list[type[Feature]]] = [
     DrillFeature,
     DashboardFeature,
 ]
-"""Each may use those before it. Replay is not among them, because it runs in `dkron replay` and not in a server."""
+"""A feature may use the features listed before it. Replay is missing, because it only runs in `dkron replay`."""
 
 FEATURE_KINDS: Final = tuple(kind for feature in FEATURES for kind in feature.kinds)
-"""For programs that open the store without a server, such as `dkron backup`."""
+"""The kinds of records that features store, for programs that open the store without a server, such as `dkron
+backup`."""

@@ -1,4 +1,4 @@
-"""What an agent inherits from the program that has started it."""
+"""Resets or checks the process state that `dkron agent` inherits from its parent: signals and the working directory."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ _IGNORED_BY_PYTHON: Final = frozenset({signal.SIGPIPE, signal.SIGXFSZ})
 
 
 def reset_signals() -> None:
-    """Stop ignoring and blocking signals. Otherwise TERM may not stop the agent, its runner may not notice that a run
-    has ended, and jobs inherit the same."""
+    """Stop ignoring and blocking signals. Otherwise TERM may not stop the agent. Its children would inherit that state,
+    and the process that runs the jobs might not notice when they end."""
     for number in signal.valid_signals() - _IGNORED_BY_PYTHON:
         if signal.getsignal(number) == signal.SIG_IGN:
             signal.signal(number, signal.SIG_DFL)
@@ -23,7 +23,7 @@ def reset_signals() -> None:
 
 
 def check_working_directory(settings: Settings) -> None:
-    """Raises StartError if it is deleted, and a setting needs it."""
+    """Raise StartError if the working directory has been deleted, and a setting is a relative path."""
     try:
         os.getcwd()
     except FileNotFoundError:

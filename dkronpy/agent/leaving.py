@@ -1,4 +1,4 @@
-"""How a server asks another node to leave the cluster. Nodes that only run jobs have no API that could take this."""
+"""The RPC with which a server asks another node to leave the cluster. Worker nodes have no HTTP API for that."""
 
 from __future__ import annotations
 
@@ -7,45 +7,39 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from aiohttp import web
-
-from dkronpy.cluster.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
+from dkronpy.cluster.rpc.channel import Channel, Keys, one_by_one
 from dkronpy.cluster.rpc.dialer import Dialer, answered_within
-from dkronpy.cluster.rpc.tls import Handler, websocket_handler
+from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.cluster.rpc.tls import Handler
 from dkronpy.core.model.nodes.member import Member
 
 log = logging.getLogger(__name__)
 
 PATH: Final = "/lanes/leave"
-KIND: Final = "leave"
+_ENDPOINT: Final = RpcEndpoint(PATH, request_type=None, response_type=None)
 WITHIN: Final = 5.0
-"""Seconds that a node has to answer."""
 
 
 async def ask(dialer: Dialer, name: str, keys: Keys, node: Member) -> None:
     """Ask a node to leave, as the server `name`. Raises ConnectionError unless it has agreed."""
-    address = node.tags["rpc_addr"]
     async with answered_within(WITHIN, too_old="its release is too old for that"):
-        await dialer.ask(node.name, address, PATH, None, kind=KIND, node=name, keys=keys, reply=None, longest=MAX_FRAME)
+        await _ENDPOINT.call(dialer, name, keys, node.name, node.tags["rpc_addr"])
 
 
 def handler(name: str, keys: Keys, leave: Callable[[], Awaitable[None]]) -> Handler:
-    """Return the handler of `PATH`. It calls `leave` once the server has hung up: stopping earlier could cut off the
-    answer."""
+    """Return the RPC handler. It calls `leave` only after the server has disconnected, because stopping earlier could
+    cut off the response."""
 
-    async def serve(socket: web.WebSocketResponse) -> None:
-        asker = None
+    async def serve(channel: Channel[None]) -> None:
+        caller = None
         try:
-            channel = await answer(socket, KIND, name, keys, None)
             async with asyncio.timeout(WITHIN), one_by_one(channel) as requests:
                 async for _ in requests:
-                    asker = channel.peer
+                    caller = channel.peer
                     channel.send(None)
-        except (ChannelError, OSError) as error:
-            log.debug("a connection about leaving has ended: %s", error)
-        finally:  # hanging up may cancel this handler
-            if asker is not None:
-                log.info("leaving the cluster, as %s has asked; runs in flight continue", asker)
+        finally:  # the disconnect may cancel this handler
+            if caller is not None:
+                log.info("leaving the cluster, as %s has asked; runs in flight continue", caller)
                 await leave()
 
-    return websocket_handler(serve, max_msg_size=MAX_FRAME)
+    return _ENDPOINT.channel_handler(name, keys, serve)

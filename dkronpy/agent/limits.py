@@ -1,4 +1,4 @@
-"""Reads this node's limits from its settings."""
+"""Reads a node's *limits* from its settings: which users, executors and commands its jobs may use."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from dkronpy.util.threads import Threads
 log = logging.getLogger(__name__)
 
 LOOK_UP: Final = 5.0
-"""Seconds that the user database has to name the agent's user."""
-_USERS: Final = Threads("the user database")
+_LOOKUP_THREADS: Final = Threads("the user database")
 
 
 async def limits_of(settings: Settings) -> Limits:
-    """Return what may run here. Warn of what the servers won't know."""
-    user = "" if settings.allow_su is None else await _agent_user()
+    """Return the node's limits. Log a warning if they are too long to be sent to the servers in full."""
+    # A job without `su` runs as the agent's user, so `allow-su` must be checked against that name.
+    user = "" if settings.allow_su is None else await _look_up_own_user()
     limits = Limits(settings.allow_su, settings.allow_executors, settings.allow_commands, user)
     if limits.announced() != limits:
         log.warning(
@@ -32,10 +32,10 @@ async def limits_of(settings: Settings) -> Limits:
     return limits
 
 
-async def _agent_user() -> str:
+async def _look_up_own_user() -> str:
     try:
         async with asyncio.timeout(LOOK_UP):
-            return await _USERS.ask(_own_name)
+            return await _LOOKUP_THREADS.ask(_read_user_name)
     except OSError as error:
         log.warning(
             "can't look up the agent's user (%s), so the servers may send runs that allow-su refuses: "
@@ -45,7 +45,7 @@ async def _agent_user() -> str:
         return ""
 
 
-def _own_name() -> str:
+def _read_user_name() -> str:
     try:
         return pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:  # a container's own user may have no entry

@@ -1,4 +1,4 @@
-"""A node's HTTP ports and their certificates."""
+"""Opens a node's HTTP ports (for RPC, the API and metrics), and loads their TLS certificates."""
 
 from __future__ import annotations
 
@@ -25,15 +25,12 @@ from dkronpy.util.tls.port import Guard, Port, protect
 
 log = logging.getLogger(__name__)
 
-# ---- Serving an application on an HTTP port.
-
 BACKLOG: Final = 1024
-"""Connections that may wait to be accepted."""
 _CLIENT_ERRORS: Final = (HttpProcessingError, web.RequestPayloadError)
 
 
-class _Malformed(logging.Filter):
-    """Log a malformed request in one line. aiohttp logs an error with a traceback."""
+class _MalformedRequestFilter(logging.Filter):
+    """Logs a malformed request in one line, instead of aiohttp's error with a traceback."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         error = record.exc_info[1] if record.exc_info else None
@@ -44,12 +41,12 @@ class _Malformed(logging.Filter):
 
 
 _server_log: Final = logging.getLogger("dkronpy.http")
-_server_log.addFilter(_Malformed())
+_server_log.addFilter(_MalformedRequestFilter())
 
 
 async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: int, tls: Guard | None = None) -> None:
-    """Serve the application until the stack is closed, with `tls` only to whom it admits. Raises StartError if the
-    address can't be used."""
+    """Serve an application until the stack is closed. `tls` provides the certificate and decides which clients may
+    connect. Raises StartError if the address can't be used."""
     if tls is not None:
         protect(app, tls)
     runner = web.AppRunner(
@@ -63,7 +60,7 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
     await runner.setup()
     stack.push_async_callback(runner.cleanup)
     try:
-        if tls is None:  # an event loop takes "::" for IPv6 alone
+        if tls is None:  # with "::" the event loop would only listen on IPv6, but None includes IPv4
             await web.TCPSite(runner, None if host == EVERYWHERE else host, port, backlog=BACKLOG).start()
         else:
             listener = stack.enter_context(bound(host, port))
@@ -74,11 +71,8 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
         raise StartError(f"can't listen on {join_host_port(host, port)}: {error.strerror or error}") from error
 
 
-# ---- Certificates: those for other nodes, and a server's for the callers of its API.
-
-
 class Certificates:
-    """`rpc` and `api` are None without TLS there."""
+    """A node's TLS for other nodes (`rpc`) and for API clients (`api`). Each is None if that port has no TLS."""
 
     def __init__(self, settings: Settings) -> None:
         """Raises StartError for files that can't be used."""
@@ -97,25 +91,23 @@ class Certificates:
                 self.api = ApiTls(files)
         except BadCertificate as error:
             raise StartError(str(error)) from error
-        self._used = [certificate for certificate in (self.rpc, self.api) if certificate is not None]
+        self._configured = [certificate for certificate in (self.rpc, self.api) if certificate is not None]
 
     def gauges(self) -> list[CertificateGauge]:
-        """Return the metrics of the certificates."""
         ports = {"rpc": self.rpc, "http": self.api}
         return [CertificateGauge(port, used.seconds_left) for port, used in ports.items() if used is not None]
 
     def faults(self) -> list[str]:
-        """Return what is wrong now."""
-        return [fault for certificate in self._used for fault in certificate.faults()]
+        return [fault for certificate in self._configured for fault in certificate.faults()]
 
     def warnings(self) -> list[str]:
-        """Return the faults to expect soon, and what is left to do."""
-        return [warning for certificate in self._used for warning in certificate.warnings()]
+        """Return warnings about certificates that expire soon, and about an unfinished TLS setup."""
+        return [warning for certificate in self._configured for warning in certificate.warnings()]
 
     def expiring(self) -> list[str]:
-        """Return the faults to expect soon."""
-        return [warning for certificate in self._used for warning in certificate.expiring()]
+        """Return a warning for each certificate that expires soon."""
+        return [warning for certificate in self._configured for warning in certificate.expiring()]
 
     def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
-        """Return what looks for renewed files, each until cancelled."""
-        return [certificate.watch for certificate in self._used]
+        """Return the tasks that reload renewed certificate files."""
+        return [certificate.watch for certificate in self._configured]

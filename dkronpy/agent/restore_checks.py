@@ -1,4 +1,4 @@
-"""Finds what a server would lack in order to use a restored store."""
+"""Checks a store that was restored from a backup for things that the server lacks, such as encryption keys."""
 
 from __future__ import annotations
 
@@ -17,35 +17,38 @@ from dkronpy.storage.catalog.writers.secrets import JobSecrets, Sealing
 from dkronpy.storage.store.contract import Store
 
 
-async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
-    """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
+async def unreadable(store: Store, keys: Keys, encryption: Sealing) -> list[str]:
+    """Return the alert channels and secrets that the server's keys can't decrypt, as `channel ops` or `secret db`."""
     names: list[str] = []
-    for what, kind, owner in (
+    for label, kind, owner in (
         ("channel", keys.of(CHANNELS), Channels.owner),
         ("secret", keys.secret, JobSecrets.owner),
     ):
-        for name, record in (await _records(store, keys, kind)).items():
-            if (sealed := record.value.sealed) and not sealing.is_readable(owner.format(name), sealed):
-                names.append(f"{what} {name}")
+        for name, record in (await _load_records(store, keys, kind)).items():
+            if (encrypted := record.value.sealed) and not encryption.is_readable(owner.format(name), encrypted):
+                names.append(f"{label} {name}")
     return names
 
 
 async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
-    """Return warnings about the jobs in the store that rely on something that a server with these settings lacks."""
-    users: dict[Reference, list[str]] = {}
-    for name, job in (await _records(store, keys, keys.job)).items():
+    """Return warnings about jobs that need a calendar, an alert channel, a secret or a mail server that is missing."""
+    jobs_by_reference: dict[Reference, list[str]] = {}
+    for name, job in (await _load_records(store, keys, keys.job)).items():
         for reference in references(job.value):
-            users.setdefault(reference, []).append(name)
-    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.of(CHANNELS))
+            jobs_by_reference.setdefault(reference, []).append(name)
+    calendars, channels = (
+        await _load_records(store, keys, keys.calendar),
+        await _load_records(store, keys, keys.of(CHANNELS)),
+    )
     return Provisions(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
         channels=channels,
-        secrets=await _records(store, keys, keys.secret),
+        secrets=await _load_records(store, keys, keys.secret),
         mail=bool(settings.mail_host or lender(channels, settings)),
-    ).warnings(users)
+    ).warnings(jobs_by_reference)
 
 
-async def _records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
+async def _load_records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
     """Return all records of a kind, by name."""
     records: dict[str, Versioned[Any]] = {}
     after = ""

@@ -1,4 +1,5 @@
-"""Agents of 0.3.0 that outlive an upgrade start this script for a drill. Remove it after the next release."""
+"""Forwards to the fault injector of `dkron drill`. An agent of 0.3.0 that still runs after an upgrade of the package
+starts the injector by this old path. Remove this file after the next release."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a node needs to start, on its machine and in the cluster."""
+"""The steps of starting a node: preparing its data directory and ports, building its tags, and joining the cluster."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from dkronpy.cluster.config import Address, Settings
 from dkronpy.cluster.config.settings import GOSSIP_PORT
 from dkronpy.cluster.discovery.providers import Endpoint
 from dkronpy.cluster.discovery.search import ProviderSearch, announce
-from dkronpy.cluster.gossip.profile import pauses
 from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes.member import EXECUTORS, Member
 from dkronpy.core.values.units import SECOND
+from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import bound
 from dkronpy.util.tasks import needed
@@ -33,19 +33,18 @@ log = logging.getLogger(__name__)
 # ---- The data directory and the ports.
 
 ROOM: Final = 4 << 20
-"""Bytes that are enough for all files of a new node."""
 FILES: Final = 32
-"""Inodes that are enough for them."""
+"""This many bytes and inodes are enough for all files of a new node."""
 
 
 @contextmanager
 def writing(data_dir: Path) -> Generator[None]:
-    """Raise StartError if the block can't write to the data directory. The parts of a node report a full disk in many
-    ways, so their errors only lead to a look at the disk."""
+    """Raise StartError if the block can't write to the data directory. Components report a full disk in many ways, so
+    after any error the disk itself is examined."""
     try:
         yield
     except (StartError, OSError) as error:
-        if fault := _disk_fault(data_dir):
+        if fault := _find_disk_fault(data_dir):
             raise StartError(
                 f"the disk of the data directory {data_dir} {fault}, or choose another with --data-dir ({error})"
             ) from error
@@ -57,14 +56,14 @@ def writing(data_dir: Path) -> Generator[None]:
         ) from error
 
 
-def _disk_fault(data_dir: Path) -> str:
+def _find_disk_fault(data_dir: Path) -> str:
     """Return what is wrong with the disk of a directory that need not exist, and how to fix that; "" if nothing is."""
     try:
-        place = next(path for path in (data_dir, *data_dir.absolute().parents) if path.is_dir())
-        disk = os.statvfs(place)
+        existing = next(path for path in (data_dir, *data_dir.absolute().parents) if path.is_dir())
+        disk = os.statvfs(existing)
         if disk.f_files and disk.f_favail < FILES and not disk.f_flag & os.ST_RDONLY:
             return "has no free inodes: delete some files there"
-        with tempfile.TemporaryFile(dir=place) as probe:
+        with tempfile.TemporaryFile(dir=existing) as probe:
             os.posix_fallocate(probe.fileno(), 0, ROOM)
     except OSError as error:
         return {
@@ -103,24 +102,24 @@ def lock(data_dir: Path) -> IO[str]:
     return file
 
 
-def check_port(host: str, port: int, what: str) -> None:
-    """Raise StartError if a TCP port can't be used. `what` names its setting."""
+def check_port(host: str, port: int, purpose: str) -> None:
+    """Raise StartError if a TCP port can't be used. `purpose` names its setting."""
     try:
         bound(host, port).close()
     except OSError as error:
         raise StartError(
-            f"can't listen on {join_host_port(host, port)} for {what}: {error.strerror}; choose another address"
+            f"can't listen on {join_host_port(host, port)} for {purpose}: {error.strerror}; choose another address"
         ) from error
 
 
-# ---- How a node presents itself to the cluster.
+# ---- The tags that describe a node to the cluster. Gossip limits their total size.
 
 
 def member_of(settings: Settings) -> Member:
-    """Return this node as a member, with the tags of both Dkron generations and its own. Its own tags can't replace
-    those that say what it is."""
+    """Return this node as a member of the cluster. Some tags exist twice, because old and new versions of Dkron name
+    them differently. The user's tags can't override the tags that identify the node."""
     rpc_addr = settings.advertise_rpc_addr
-    chosen = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
+    configurable = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
     fixed = {
         "node": settings.node_name,
         "server": str(settings.server).lower(),
@@ -133,31 +132,31 @@ def member_of(settings: Settings) -> Member:
         "http_addr": join_host_port(settings.http_host, settings.http_port),
         **({} if settings.http_scheme == "http" else {"http_scheme": settings.http_scheme}),
     }
-    return Member(settings.node_name, settings.advertise_host, settings.advertise_port, chosen | fixed)
+    return Member(settings.node_name, settings.advertise_host, settings.advertise_port, configurable | fixed)
 
 
 def tags_of(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
-    """Return this node's tags, which name the executors that it can run. Those that don't fit are left out."""
+    """Return this node's tags, including one that lists its executors. Executors that don't fit are left out."""
     tags = member_of(settings).tags
     fitting: list[str] = []
     for name in executors:
         longer = {**tags, EXECUTORS: ",".join([*fitting, name])}
-        if _fit(longer):
+        if _fits_in_gossip(longer):
             fitting.append(name)
-    if left := ", ".join(name for name in executors if name not in fitting):
+    if omitted := ", ".join(name for name in executors if name not in fitting):
         log.warning(
-            "this node gets no jobs for %s, because its tags leave no room to announce that: shorten them", left
+            "this node gets no jobs for %s, because its tags leave no room to announce that: shorten them", omitted
         )
     return {**tags, EXECUTORS: ",".join(fitting)} if fitting else tags
 
 
 def with_tag(tags: dict[str, str], name: str, value: str) -> dict[str, str]:
-    """Return the tags with one that the node can do without, if it fits."""
+    """Add an optional tag, if it fits."""
     longer = {**tags, name: value}
-    return longer if _fit(longer) else tags
+    return longer if _fits_in_gossip(longer) else tags
 
 
-def _fit(tags: dict[str, str]) -> bool:
+def _fits_in_gossip(tags: dict[str, str]) -> bool:
     try:
         encode_tags(tags)
     except TagsError:
@@ -168,9 +167,11 @@ def _fit(tags: dict[str, str]) -> bool:
 # ---- Joining the cluster. Nodes are often started together, so the first retries come soon, later ones at
 # `retry-interval`.
 
+_FIRST_JOIN_DELAY_SECONDS: Final = 0.5
+
 
 class Joiner(Protocol):
-    """The part of gossip that `join` uses."""
+    """The methods of the gossip layer that `join_cluster` uses."""
 
     @property
     def address(self) -> tuple[str, int]:
@@ -185,8 +186,9 @@ class Joiner(Protocol):
 
 
 async def join(gossip: Joiner, settings: Settings) -> None:
-    """Join through `join` once, and through `retry-join` until a node answers. A server that looks for others by mDNS
-    also answers them, until it is cancelled. Raises a group with StartError after `retry-max` attempts."""
+    """Try the addresses in the setting `join` once, and those in `retry-join` until a node responds. With mDNS, a
+    server also announces itself until cancelled. Raises an exception group with StartError after `retry-max`
+    attempts."""
     interval = settings.retry_interval / SECOND
     async with asyncio.TaskGroup() as group:
         for lookup in settings.lookups:
@@ -195,30 +197,28 @@ async def join(gossip: Joiner, settings: Settings) -> None:
         if settings.join:
             await gossip.join([(address.host, address.port) for address in settings.join])
         if settings.retry_join:
-            await _retry(gossip, settings, interval)
+            await _retry_join(gossip, settings, interval)
 
 
-async def _retry(gossip: Joiner, settings: Settings, interval: float) -> None:
-    """Attempts within one `interval` count as one, so that the others have as much time to start as `retry-max`
-    allows."""
-    written = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, Address)]
+async def _retry_join(gossip: Joiner, settings: Settings, interval: float) -> None:
+    """Retry until another node is reached. All attempts within one `interval` count as one, so that the quick first
+    retries don't use up `retry-max`."""
+    configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, Address)]
     searches = [ProviderSearch(lookup) for lookup in settings.lookups]
     clock = asyncio.get_running_loop().time
-    tries, counted = 0, float("-inf")
-    for pause in pauses(interval):
-        answers = await asyncio.gather(*(search.endpoints() for search in searches))
-        named = [(host, port or settings.bind_port or GOSSIP_PORT) for answer in answers for host, port in answer]
-        # A node also answers itself, at any address that it doesn't advertise.
-        if await gossip.join([*written, *named]) and sum(member.alive for member in gossip.members()) > 1:
+    attempts, counted_at = 0, float("-inf")
+    backoff = Backoff(_FIRST_JOIN_DELAY_SECONDS, interval)
+    while True:
+        results = await asyncio.gather(*(search.endpoints() for search in searches))
+        discovered = [(host, port or settings.bind_port or GOSSIP_PORT) for result in results for host, port in result]
+        # The response may come from this node itself, under another address, so a second live member is required.
+        if await gossip.join([*configured, *discovered]) and sum(member.alive for member in gossip.members()) > 1:
             return
-        if clock() - counted >= interval:
-            tries, counted = tries + 1, clock()
-        if tries == settings.retry_max:
-            raise StartError(f"could not join any node in {tries} attempts: check retry-join and the network")
-        await asyncio.sleep(pause)
-
-
-# ---- The statsd servers that get the node's metrics.
+        if clock() - counted_at >= interval:
+            attempts, counted_at = attempts + 1, clock()
+        if attempts == settings.retry_max:
+            raise StartError(f"could not join any node in {attempts} attempts: check retry-join and the network")
+        await asyncio.sleep(backoff.next_delay())
 
 
 def statsd_sinks(settings: Settings) -> list[Statsd]:

@@ -1,4 +1,5 @@
-"""A server's store and history, and what the embedded store needs besides."""
+"""Creates the *store* (the key-value database with the jobs) and the *history* (the database of finished executions)
+that the settings name. Servers use this module, and so do commands such as `dkron backup`."""
 
 from __future__ import annotations
 
@@ -17,24 +18,23 @@ from dkronpy.storage.history.contract import History, HistoryError, OutputLimit,
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.store.contract import Store, StoreAccess, StoreError, StoreOptions
 
-# ---- Making the ones that the settings name.
-#
 # Each store is a folder in `dkronpy/storage/store`, named after its `--backend`. Its `store.py` has a function
-# `create(options)`. Each kind of history is a folder in `dkronpy/storage/history`, named after its extra. Its
+# `create(options)`. Each kind of history is a folder in `dkronpy/storage/history`, named after its pip extra. Its
 # `history.py` has the same function.
 
 
-def _imported(module: str, what: str, extra: str) -> Any:
+def _import_backend(module: str, purpose: str, extra: str) -> Any:
     """Import `module`. Raises StartError if it needs a package that is not installed."""
     try:
         return import_module(module)
     except ImportError as error:
-        raise StartError(f"{what} needs a missing package ({error}): pip install 'dkronpy[{extra}]'") from error
+        raise StartError(f"{purpose} needs a missing package ({error}): pip install 'dkronpy[{extra}]'") from error
 
 
 def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
     backend, directory = settings.backend, DataDirectory(settings.data_dir)
+    # An embedded store that several servers share is an etcd process on each of them.
     if membership_of(settings).stage is Stage.MEMBER:
         return import_module("dkronpy.storage.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
     options = StoreOptions(
@@ -51,13 +51,13 @@ def make_store(settings: Settings) -> Store:
         ),
     )
     try:
-        return _imported(f"dkronpy.storage.store.{backend}.store", f"backend {backend}", backend).create(options)
+        return _import_backend(f"dkronpy.storage.store.{backend}.store", f"backend {backend}", backend).create(options)
     except ValueError as error:
         raise StartError(f"backend-machine: {error}") from error
 
 
 def membership_of(settings: Settings) -> Membership:
-    """Return where the server with these settings has its store. Raises StartError."""
+    """Return whether this server's store is external, its own, or shared with other servers. Raises StartError."""
     if settings.backend is not Backend.EMBEDDED:
         return Membership(Stage.OUTSIDE)
     try:
@@ -68,10 +68,10 @@ def membership_of(settings: Settings) -> Membership:
 
 def unopened(settings: Settings, error: Exception) -> StartError:
     """Return the error for a store or history that can't be opened. It names the settings to check."""
-    shared = settings.backend is not Backend.EMBEDDED
-    keys = " (check backend-machine, backend-username and backend-password)" if shared else ""
+    is_external = settings.backend is not Backend.EMBEDDED
+    hint = " (check backend-machine, backend-username and backend-password)" if is_external else ""
     history = "" if settings.history_server is None else f" or the history in {settings.history_server} (history)"
-    return StartError(f"can't open the {settings.backend} store{history or ' or its history'}: {error}{keys}")
+    return StartError(f"can't open the {settings.backend} store{history or ' or its history'}: {error}{hint}")
 
 
 def make_history(
@@ -90,7 +90,7 @@ def make_history(
         password_file=settings.history_password_file,
     )
     try:
-        return _imported(f"dkronpy.storage.history.{kind}.history", f"a history in {kind}", kind).create(options)
+        return _import_backend(f"dkronpy.storage.history.{kind}.history", f"a history in {kind}", kind).create(options)
     except ValueError as error:
         raise StartError(f"history: {error}") from error
 
@@ -126,13 +126,12 @@ def store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
     try:
         if create and not path.exists():
             replace_file(path, f"{secrets.token_hex(32)}\n")
-        return (_read(path),) if path.exists() else ()
+        return (_read_key(path),) if path.exists() else ()
     except OSError as error:
         raise StartError(f"can't use {path}, which encrypts the secrets of channels: {error.strerror}") from error
 
 
-def _read(path: Path) -> bytes:
-    """Raises OSError and StartError."""
+def _read_key(path: Path) -> bytes:
     try:
         key = bytes.fromhex(path.read_text())
     except ValueError:

@@ -1,10 +1,12 @@
-"""Time zones: that of a node's host, and a server's part in the cluster's."""
+"""Watches the time zone of a node's host, and maintains the cluster's time zone, in which jobs without their own
+run."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -16,66 +18,62 @@ from dkronpy.core.schedule.zones import HOST_FILES, present_zone
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZones
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
 INTERVAL: Final = 5.0
-"""Seconds between two checks."""
-
-# ---- Notices when the zone of the host changes. An agent reads it only when it starts.
 
 
 class HostZone:
+    """Reports when the host's time zone changes, because the node only reads it at its start."""
+
     def __init__(self) -> None:
         self.faults: list[str] = []
         self._files: object = None
-        self._first: str | None = None
+        self._initial_zone: str | None = None
 
     async def run(self) -> None:
         """Check regularly until cancelled."""
-        while True:
-            await asyncio.to_thread(self.check)
-            await asyncio.sleep(INTERVAL)
+        await run_periodically(lambda: asyncio.to_thread(self.check), INTERVAL)
 
     def check(self) -> None:
-        """Compare the zone with that of the first check. Naming a copied file takes long, so only changed ones are."""
-        files = [(path.resolve(), _content(path)) for path in HOST_FILES]
+        """Compare the host's zone with its zone at the first check."""
+        # Finding the name of a copied /etc/localtime is slow, so it is only done when the files have changed.
+        files = [(path.resolve(), _read_if_exists(path)) for path in HOST_FILES]
         if files == self._files:
             return
         try:
             name = present_zone()
         except ScheduleError:
             name = "a zone without a name"
-        self._files, self._first = files, self._first or name
-        if is_same_clock(name, self._first):
+        self._files, self._initial_zone = files, self._initial_zone or name
+        if is_same_clock(name, self._initial_zone):
             self.faults = []
             return
-        change = f"the host's time zone has changed from {self._first} to {name} since the agent started"
+        change = f"the host's time zone has changed from {self._initial_zone} to {name} since the agent started"
         self.faults = [f"{change}: restart the agent, or change the zone back"]
         log.warning("%s", self.faults[0])
 
 
-def _content(path: Path) -> bytes | None:
+def _read_if_exists(path: Path) -> bytes | None:
     try:
         return path.read_bytes()
-    except OSError:  # most often there is none
+    except OSError:  # usually the file doesn't exist
         return None
 
 
-# ---- Records the cluster's zone, and names the servers that have another.
-
-
+@dataclass
 class ZoneKeeper:
-    """Runs on the server `name`. `nodes` returns the nodes that are known."""
+    """Stores the cluster's time zone, and reports servers with another zone. It runs on the server called `_name`."""
 
-    def __init__(self, name: str, mirror: Mirror, zones: ClusterZones, nodes: Callable[[], Sequence[Member]]) -> None:
-        self._name = name
-        self._mirror = mirror
-        self._zones = zones
-        self._nodes = nodes
+    _name: str
+    _mirror: Mirror
+    _zones: ClusterZones
+    _nodes: Callable[[], Sequence[Member]]
 
     async def run(self) -> None:
-        """Keep the record until cancelled."""
+        """Keep the stored zone up to date until cancelled."""
         mirror, logged = self._mirror, ""
         await mirror.loaded.wait()
         while True:
@@ -87,6 +85,7 @@ class ZoneKeeper:
                 await asyncio.sleep(INTERVAL)
                 continue
             if mirror.zone is None:
+                # Only a leader sets the first zone, so try again as soon as the store changes.
                 await mirror.reached(revision + 1)
                 continue
             if mirror.zone.name != logged:
@@ -97,42 +96,44 @@ class ZoneKeeper:
             await asyncio.sleep(INTERVAL)
 
     async def record(self) -> None:
-        """Give a cluster without a zone that of its leader. Let a single server's zone follow its host, until there is
-        another server. Raises StoreError."""
-        record, epoch, own = self._mirror.zone, self._mirror.epoch, local_zone()
+        """Store the leader's zone if the cluster has none. With a single server, the stored zone follows that server's
+        host. It is pinned once there is another server. Raises StoreError."""
+        record, epoch, own_zone = self._mirror.zone, self._mirror.epoch, local_zone()
         if record is None and epoch is not None and epoch.value.node == self._name:
-            await self._zones.begin(own, server=self._name)
+            await self._zones.begin(own_zone, server=self._name)
             record = self._mirror.zone
         if record is None or not record.follows:
             return
-        if record.follows != self._name or self._others():
+        if record.follows != self._name or self._other_servers():
             await self._zones.pin()
-        elif record.name != own and await self._zones.follow(own, server=self._name):
+        elif record.name != own_zone and await self._zones.follow(own_zone, server=self._name):
             log.warning(
                 "this server's time zone has changed from %s to %s, and so have the times of jobs without one; "
                 "to undo that: dkron settings set --timezone %s",
-                *(record.name, own, record.name),
+                *(record.name, own_zone, record.name),
             )
 
     def faults(self) -> list[str]:
         """Return what is wrong with the zone of this server."""
-        faults = self._differences(self._name, local_zone())
+        faults = self._describe_mismatch(self._name, local_zone())
         if (record := self._mirror.zone) is not None and known_zone(record.name) is None:
             faults.insert(0, f"the server {self._name} only knows the current rule of {record.name}: update its tzdata")
         return faults
 
     def warnings(self) -> list[str]:
         """Return what is wrong with the zones of this server and the others."""
-        others = [(node.name, node.tags[TAG]) for node in self._others() if node.alive and TAG in node.tags]
-        return [*self.faults(), *(text for other in sorted(others) for text in self._differences(*other))]
+        others = [(node.name, node.tags[TAG]) for node in self._other_servers() if node.alive and TAG in node.tags]
+        return [*self.faults(), *(text for other in sorted(others) for text in self._describe_mismatch(*other))]
 
-    def _differences(self, server: str, name: str) -> list[str]:
+    def _describe_mismatch(self, server: str, name: str) -> list[str]:
         record = self._mirror.zone
         if record is None or is_same_clock(name, record.name):
             return []
-        ours = record.name
-        fix = f"restart it with TZ={ours}, or move these jobs with dkron settings set --timezone {name}"
-        return [f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {ours}: {fix}"]
+        cluster_zone = record.name
+        fix = f"restart it with TZ={cluster_zone}, or move these jobs with dkron settings set --timezone {name}"
+        return [
+            f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {cluster_zone}: {fix}"
+        ]
 
-    def _others(self) -> list[Member]:
+    def _other_servers(self) -> list[Member]:
         return [node for node in self._nodes() if node.name != self._name and node.is_server]

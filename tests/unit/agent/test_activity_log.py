@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent import activity_log
-from dkronpy.agent.activity_log import ActivityLog
+from dkronpy.agent.server import activity_log
+from dkronpy.agent.server.activity_log import ActivityLog
 from dkronpy.core.model.auth.activity import AuditEntry
 from dkronpy.features.reports.processors import syslog
 from dkronpy.storage.catalog.writers.audit import ArchivedStore
@@ -33,7 +33,7 @@ REFUSED = AuditEntry(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count
 @pytest.fixture(autouse=True)
 def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(activity_log, "AGAIN", 0.01)
-    monkeypatch.setattr(activity_log, "_AT_END", 60)
+    monkeypatch.setattr(activity_log, "_SHUTDOWN_TIMEOUT_SECONDS", 60)
 
 
 @asynccontextmanager

@@ -52,7 +52,7 @@ class Waiting:
 async def waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Waiting]:
     waiting = Waiting(tmp_path)
     clock = SimpleNamespace(monotonic=lambda: time.monotonic() + waiting.away)
-    monkeypatch.setattr("dkronpy.agent.candidacy.time", clock)
+    monkeypatch.setattr("dkronpy.agent.server.candidacy.time", clock)
     await waiting.store.open()
     async with asyncio.TaskGroup() as group:
         mirroring = group.create_task(waiting.server.mirror.run())

@@ -1,11 +1,11 @@
-"""The faults that don't keep a server from working, or not yet."""
+"""Finds the problems of a server that deserve a warning or an alarm, although the server still works."""
 
 from __future__ import annotations
 
 import time
 from dataclasses import dataclass
 
-from dkronpy.agent.activity_log import ActivityLog
+from dkronpy.agent.server.activity_log import ActivityLog
 from dkronpy.agent.zones import ZoneKeeper
 from dkronpy.cluster.election.clocks import Clocks
 from dkronpy.cluster.replication.server import Replication
@@ -16,7 +16,8 @@ from dkronpy.storage.store.monitored import MonitoredStore
 
 @dataclass(frozen=True)
 class ServerRisks:
-    """`replication` is None with an outside store, and `activity_log` if the server writes none."""
+    """The components to check. `host` has the server's features, such as alerts, and the services that they share.
+    `replication` is None with an external store, and `audit_archive` is None without the setting `activity-log`."""
 
     host: Host
     store: MonitoredStore
@@ -26,11 +27,12 @@ class ServerRisks:
     clocks: Clocks
 
     def checks(self) -> list[HealthCheck]:
-        """Return the health checks that only a server has, with those of its features."""
+        """Return the health checks of the server and its features. Each has the titles of its alarm: for one server,
+        for several servers, and after the repair."""
         return [
             NodeCheck(
                 name="activity-log",
-                probe=self._activity_log_faults,
+                probe=self._audit_archive_faults,
                 one="The server {node} can't write its activity log",
                 several="Several servers can't write their activity logs",
                 advice="Repair that before the server stops, or the log will lack these acts",
@@ -56,7 +58,7 @@ class ServerRisks:
             ),
             NodeCheck(
                 name="missing",
-                probe=self._unusable,
+                probe=self._find_missing_here,
                 one="{node} lacks something that jobs or channels need",
                 several="Several servers lack something that jobs or channels need",
                 repaired="{of} has all that jobs and channels need",
@@ -74,18 +76,18 @@ class ServerRisks:
         ]
 
     def warnings(self) -> list[str]:
-        """Return the faults in words that anybody may read."""
+        """Return the warnings for the health endpoint."""
         store = self.store
         return [
             *([] if store.failure is None else [f"calls to the store fail: {store.failure}"]),
             *(store.members_failing.values() if self.replication is None else self.replication.warnings()),
-            *self._activity_log_faults(),
-            *self._missing(),
+            *self._audit_archive_faults(),
+            *self._find_missing(),
             *self.zone.warnings(),
             *(warning for feature in self.host.features for warning in feature.warnings()),
         ]
 
-    def _activity_log_faults(self) -> list[str]:
+    def _audit_archive_faults(self) -> list[str]:
         return [] if self.activity_log is None or self.activity_log.fault is None else [self.activity_log.fault]
 
     def _clock_faults(self) -> list[str]:
@@ -95,14 +97,15 @@ class ServerRisks:
     def _etcd_faults(self) -> list[str]:
         return [] if self.replication is None else [*filter(None, self.replication.here.warnings.values())]
 
-    def _missing(self) -> list[str]:
-        """Return what jobs need, and this server lacks or has alone."""
-        of_features = [text for feature in self.host.features for text in feature.missing()]
-        return of_features + self.host.catalog.secrets.faults()
+    def _find_missing(self) -> list[str]:
+        """Describe what jobs need and some server lacks. That includes secrets that only this server can decrypt."""
+        from_features = [text for feature in self.host.features for text in feature.missing()]
+        return from_features + self.host.catalog.secrets.faults()
 
-    def _unusable(self) -> list[str]:
-        """Return what this server lacks itself. A standby has an alarm of its own for that."""
+    def _find_missing_here(self) -> list[str]:
+        """Describe only what this server lacks itself. A standby cluster, which runs no jobs, has another alarm for
+        that."""
         if self.host.held():
             return []
         readable_here = {text for writer in self.host.catalog.sealed for text in writer.unshared()}
-        return [text for text in self._missing() if text not in readable_here]
+        return [text for text in self._find_missing() if text not in readable_here]

@@ -1,4 +1,5 @@
-"""A server's part in leading: its election and its leadership, which begin anew whenever it has another store."""
+"""Lets a server take part in electing the leader, the one server that schedules jobs, and lead if it wins. The leader
+proves that it is alive by renewing a *lease* in the cluster's store."""
 
 from __future__ import annotations
 
@@ -22,8 +23,10 @@ from dkronpy.util.tasks import needed
 
 
 class Candidacy:
-    """`members` returns the nodes that are known. `replication` is None with an outside store. For `unable`, `begin`
-    and `claims`, see `Leadership`."""
+    """Runs a server's election and leadership, and restarts both when the server moves to another store.
+
+    `replication` manages the embedded store, and is None with an external store. `unable` returns why this server can't
+    lead now, `begin` creates its term as leader, and `claims` decides when it may claim the lead."""
 
     def __init__(
         self,
@@ -42,40 +45,41 @@ class Candidacy:
             return Leadership(name, store, keys, mirror, election=election, unable=unable, begin=begin, claims=claims)
 
         self._name = settings.node_name
-        self._expect = settings.bootstrap_expect
+        self._expected_servers = settings.bootstrap_expect
         self._mirror = mirror
         self._members = members
         self._replication = replication
         self._claims = claims
         self._new_leadership = new_leadership
         self._election: Election | None = None
-        self._running: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
         self._stopping = False
         self.leadership = new_leadership(None)
         mirror.subscribe(self._watch_lease, mirror.keys.lease)
 
     def _watch_lease(self, _: Sequence[Change]) -> None:
-        """Notice the leader's renewals while no leadership does, for example while this server waits for its history.
-        It would otherwise report that nobody leads."""
-        if self._running is None or self._running.done():
+        """Record the leader's renewals while the leadership task isn't running, such as while this server still copies
+        the run history. The server would otherwise report that nobody leads."""
+        if self._task is None or self._task.done():
             self._claims.saw(time.monotonic())
 
     async def run(self, dialer: Dialer, keys: Keys) -> None:
-        """Take part until `stop`, except while this server is barred from leading."""
+        """Take part in elections until `stop`, except while the replication bars this server from leading."""
         while not self._stopping:
             self._election = None
             if self._replication is not None and self._replication.barred:
                 await asyncio.sleep(TICK)
                 continue
-            if self._shared:
+            if self._is_store_shared:
                 self._election = self._new_election(dialer, keys)
             self.leadership = self._new_leadership(self._election)
             async with asyncio.TaskGroup() as group:
-                self._running = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
+                self._task = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
 
     def begin_elections(self, dialer: Dialer, keys: Keys) -> None:
-        """Take part in elections from now on, because the store is no longer this server's alone. A leader stays."""
-        if self._running is not None and not self._running.done():
+        """Begin to hold elections, because other servers now share this server's store. A current leader keeps
+        leading."""
+        if self._task is not None and not self._task.done():
             self._election = self._new_election(dialer, keys)
             self.leadership.share_store(self._election)
 
@@ -84,15 +88,17 @@ class Candidacy:
             dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
         )
         voters = self._voters()
-        return Election(self._name, connections, self.servers, self._expect if voters is None else len(voters))
+        return Election(
+            self._name, connections, self.servers, self._expected_servers if voters is None else len(voters)
+        )
 
     def restart(self) -> None:
         """Drop the lead, as a crash would, and take part again."""
-        if self._running is not None:
-            self._running.cancel()
+        if self._task is not None:
+            self._task.cancel()
 
     def stop(self) -> None:
-        """Stop deciding and hand over. `run` then returns."""
+        """Stop scheduling and hand over the lead. `run` then returns."""
         self._stopping = True
         self.leadership.stop()
 
@@ -103,35 +109,42 @@ class Candidacy:
 
     @property
     def fault(self) -> str | None:
-        """Why there is no election."""
+        """Why no election can take place, or None."""
         return None if self._election is None else self._election.fault
 
     def other_leader(self) -> str | None:
-        """Return the leader if it is another server, as far as this one knows."""
+        """Return the leader if it is another server, as far as this server knows."""
         epoch = self._mirror.epoch
-        follows = self._shared and self._claims.follows(time.monotonic())
+        follows = self._is_store_shared and self._claims.follows(time.monotonic())
         return epoch.value.node if epoch is not None and follows and epoch.value.node != self._name else None
 
-    @property
-    def watch_is_behind(self) -> bool:
-        """Whether this server has read a renewal of the lease that its watch has not shown."""
-        return self._claims.watch_is_behind
+    def describe_missing_leader(self) -> str:
+        """Explain to users what it means that this server knows no leader."""
+        if self._replication is not None:
+            own_cluster = self._replication.here.membership.cluster
+            for leader in self._replication.leaders():
+                if own_cluster in ("", leader.cluster):  # another cluster's leader runs other jobs
+                    return f"this server does not follow the leader, {leader.name}: runs start without it"
+        # A server whose copy of the store is out of date can't be sure that nobody leads.
+        if self._mirror.fault is not None or self._claims.watch_is_behind:
+            return "this server sees no leader: if the other servers see none either, no run starts"
+        return "no server leads: no run starts"
 
     def servers(self) -> list[Member]:
         """Return the servers that take part in elections, including failed ones, which may come back."""
-        here, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
-        servers = [m for m in self._members() if m.is_server and m.status in here]
+        statuses, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
+        servers = [member for member in self._members() if member.is_server and member.status in statuses]
         return servers if voters is None else [server for server in servers if server.name in voters]
 
     def peers(self) -> list[Peer]:
-        """Return those servers as this one sees them."""
+        """Return the state of each server in the election, as this server sees it."""
         return peers(self.servers(), {self._name}, self._name) if self._election is None else self._election.peers()
 
     @property
-    def _shared(self) -> bool:
-        """Whether other servers may use this one's store."""
+    def _is_store_shared(self) -> bool:
+        """Whether other servers may use this server's store."""
         return self._replication is None or not self._replication.alone
 
     def _voters(self) -> set[str] | None:
-        """Return the servers that share this one's embedded store, with itself; None with an outside store."""
+        """Return the names of the servers that share the embedded store, or None with an external store."""
         return None if self._replication is None else {self._name, *self._replication.here.membership.voters}

@@ -1,0 +1,179 @@
+"""Builds, opens and maintains the databases of a server.
+
+The *store* is the key-value database with the jobs: either external, or embedded and replicated among the servers.
+The *mirror* is its copy in memory, and the *catalog* writes its records. The *history* holds finished executions."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import AsyncExitStack
+from typing import Any
+
+from msgspec.structs import replace
+
+from dkronpy.agent.server.activity_log import ActivityLog
+from dkronpy.agent.stores import make_history, make_store, store_key, unopened
+from dkronpy.cluster.config import Backend, Settings
+from dkronpy.cluster.gossip.gossip import Gossip
+from dkronpy.cluster.leader.maintenance import AuditKeeper, index_outputs, output_limit, prune
+from dkronpy.cluster.metrics import Metrics
+from dkronpy.cluster.replication import survey
+from dkronpy.cluster.replication.files import ReplicationError, Stage
+from dkronpy.cluster.replication.gauges import StoreGauges
+from dkronpy.cluster.replication.history import history as replicated
+from dkronpy.cluster.replication.other_keys import OtherKeys
+from dkronpy.cluster.replication.server import Neighbours, Replication
+from dkronpy.cluster.replication.situation import Situation, introduction
+from dkronpy.cluster.rpc.dialer import Dialer
+from dkronpy.cluster.rpc.tls import Handler
+from dkronpy.core.model.faults import StartError
+from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.values.units import TimeNs
+from dkronpy.features.feature import Feature
+from dkronpy.storage.catalog.catalog import Catalog
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.writers.secrets import Sealing
+from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.storage.store.contract import StoreError
+from dkronpy.storage.store.monitored import MonitoredStore
+from dkronpy.util.tasks import needed
+
+
+class ServerStorage:
+    """A server's databases. `now` returns the time that the servers agree on. `connect_replication` returns the
+    callbacks through which an embedded store reports its changes to the server."""
+
+    def __init__(
+        self,
+        settings: Callable[[], Settings],
+        features: Sequence[type[Feature]],
+        nodes: Callable[[], Sequence[Member]],
+        gossip: Gossip,
+        metrics: Metrics,
+        now: Callable[[], TimeNs],
+        is_leader: Callable[[], bool],
+        connect_replication: Callable[[replicated.ReplicatedHistory | None], Neighbours],
+    ) -> None:
+        self._settings = settings
+        self._rpc_keys = gossip.keys
+        self._is_leader = is_leader
+        self._other_keys = OtherKeys(lambda: gossip.with_other_key)
+        initial = settings()
+        keys = Keys(initial.keyspace, (kind for feature in features for kind in feature.kinds))
+        embedded = None
+        if initial.backend is Backend.EMBEDDED:
+            embedded = Situation(initial, nodes, gossip.keys, now, self._other_keys)
+        self.store = MonitoredStore(make_store(initial) if embedded is None else embedded.store)
+        metrics.store_failing.set_function(lambda: self.store.failing_seconds)
+        self.mirror = Mirror(self.store, keys)
+        limit = output_limit(initial, self.mirror.jobs)
+        self._replicated_history: replicated.ReplicatedHistory | None = None
+        if embedded is not None and (file := initial.history_file) is not None:
+            self._replicated_history = replicated.ReplicatedHistory(
+                file,
+                self.store,
+                name=embedded.name,
+                output_limit=limit,
+                others=embedded.rpc_addresses,
+                keys=gossip.keys,
+            )
+        self.history: History = self._replicated_history or make_history(
+            initial, self.store, landmark=keys.epoch(), output_limit=limit
+        )
+        self.replication: Replication | None = None
+        """Manages the embedded store. It is None with an external store."""
+        if embedded is not None:
+            embedded.mirror = self.mirror
+            self.replication = Replication(embedded, connect_replication(self._replicated_history))
+            metrics.registry.register(StoreGauges(self.replication.view, initial.etcd_quota, now))
+        target = initial.activity_log
+        self.audit_archive = ActivityLog(target, initial.node_name, initial.data_dir) if target else None
+        self._local_key: tuple[bytes, ...] = ()
+        """The encryption key in the data directory, if there is one."""
+        self.catalog = Catalog(
+            self.store,
+            self.mirror,
+            self.history,
+            now,
+            Sealing(self._list_shared_keys, lambda: self._local_key),
+            None if self.audit_archive is None else self.audit_archive.add,
+            [hooks for feature in features for hooks in feature.write_hooks],
+        )
+        self.is_joining = False
+        """Whether this server has started without a store, and has not loaded the cluster's data yet."""
+
+    async def open(self, stack: AsyncExitStack, dialer: Dialer) -> None:
+        """Open the store and the history, until the stack is closed. Raises StartError."""
+        settings = self._settings()
+        self._local_key = store_key(settings.data_dir, create=settings.encrypt is None and self.replication is not None)
+        try:
+            if self.replication is not None:
+                stack.push_async_callback(self.replication.close)
+                await self.replication.open(dialer)
+                self.is_joining = self.replication.here.membership.stage is Stage.NEW
+            await self.store.open()
+            stack.push_async_callback(self.store.close)
+            await self.history.open()
+            stack.push_async_callback(self.history.close)
+        except ReplicationError as error:
+            raise StartError(str(error)) from error
+        except (StoreError, HistoryError, OSError) as error:
+            raise unopened(settings, error) from error
+
+    async def wait_until_loaded(self) -> None:
+        await self.mirror.loaded.wait()
+        if self._replicated_history is not None:
+            await self._replicated_history.whole.wait()
+        self.is_joining = False
+
+    def rpc_handlers(self) -> dict[str, Handler]:
+        """Return the handlers with which other servers ask about this server's store and copy its history, by path."""
+        settings = self._settings()
+        external_status = introduction(settings, Stage.OUTSIDE, time.time_ns())
+
+        async def reply(request: survey.Request) -> survey.Reply:
+            if self.replication is None:
+                return survey.Stands(replace(external_status, leads=self._is_leader()))
+            return await self.replication.reply(request)
+
+        handlers = {survey.PATH: survey.handler(settings.node_name, self._rpc_keys, reply, self._other_keys.note_call)}
+        if self._replicated_history is not None:
+            handlers[replicated.PATH] = self._replicated_history.handler()
+        return handlers
+
+    def on_moved(self) -> None:
+        """Switch over after the embedded store was replaced, such as by the store of the servers that were joined."""
+        self.update_transaction_limit()
+        # A server that joins others has received their key.
+        self._local_key = store_key(self._settings().data_dir, create=False)
+        self.mirror.retry_now()  # until the mirror has loaded the new store, the API answers from the old one
+
+    def update_transaction_limit(self) -> None:
+        """Adopt the transaction size of the database that now holds the embedded store."""
+        assert self.replication is not None, "only an embedded store changes"
+        self.store.max_parts = self.replication.here.store.max_parts
+
+    def list_failing_members(self) -> Mapping[str, str]:
+        """Return a message for each member of the store that does not work, by its name or address."""
+        return self.store.members_failing if self.replication is None else self.replication.failing_members()
+
+    def _list_shared_keys(self) -> Sequence[bytes]:
+        """Return the encryption keys that all servers have. Only an embedded store shares the local key."""
+        return self._rpc_keys() or (() if self.replication is None else self._local_key)
+
+    def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
+        archiving = () if self.audit_archive is None else (self.audit_archive.run,)
+        return [self.mirror.run, self.store.watch_members, self._maintain, *archiving]
+
+    async def _maintain(self) -> None:
+        """Run the maintenance of the store and the history until cancelled."""
+        settings = self._settings()
+        audit_keeper = AuditKeeper(self.store, self.mirror, self.history.acts, settings.retention_activity)
+        async with asyncio.TaskGroup() as group:
+            needed(group, prune(self.history, settings, self.mirror.jobs, self._is_leader), "pruning")
+            needed(group, audit_keeper.run(self._is_leader), "audit log")
+            needed(group, index_outputs(self.history, self._is_leader), "output index")
+            needed(group, self.catalog.run(self._is_leader), "catalog")
