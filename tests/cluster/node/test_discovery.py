@@ -25,7 +25,7 @@ def test_three_servers_find_each_other(tmp_path: Path) -> None:
         try:
             api.answers[PODS] = {"items": pods[:1]}
             first.start([as_in_helm, failing])
-            until(lambda: sum(asked.path == PODS for asked in api.asked) > 1, 120, "a lone server asks again")
+            until(lambda: sum(asked.path == PODS for asked in api.requests) > 1, 120, "a lone server asks again")
             api.answers[PODS] = {"items": pods}
             for server in others:
                 server.start([as_in_helm])
@@ -35,4 +35,4 @@ def test_three_servers_find_each_other(tmp_path: Path) -> None:
             assert "hunter2" not in first.logged() + first.dkron("cluster", "join-command")
         finally:
             cluster.clean_up()
-    assert {asked.query["labelSelector"] for asked in api.asked if asked.path == PODS} == {"app=dkron,role=server"}
+    assert {asked.query["labelSelector"] for asked in api.requests if asked.path == PODS} == {"app=dkron,role=server"}

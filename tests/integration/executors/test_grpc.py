@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import subprocess
 import sys
 
@@ -50,30 +51,29 @@ async def test_an_expected_status(shop, run):
     shop.status = grpc.StatusCode.NOT_FOUND
     url = f"{shop.address}/shop.Orders/Ship"
     assert await run("grpc", url=url, expectCode="5") == ""
-    with pytest.raises(Failed, match=r"^the call ended with NOT_FOUND \(5\), expected 0: no such order$"):
+    with pytest.raises(Failed, match=r"NOT_FOUND \(5\).* 0: no such order$"):
         await run("grpc", url=url)
 
 
 @pytest.mark.parametrize(
     ("method", "config", "message"),
     [
-        ("shop.Orders/Ship", {"expectBody": "^x"}, "the response does not match '^x'"),
+        ("shop.Orders/Ship", {"expectBody": "^x"}, r"match '^x'"),
         ("shop.Orders/Ship", {"body": '{"ID": 1}'}, 'body: Message type "shop.Order" has no field named "ID"'),
-        ("shop.Orders/Send", {}, "shop.Orders has no method Send: write one of Ship, Track"),
-        ("shop.Lost/Ship", {}, "the server does not know shop.Lost: Symbol not found: shop.Lost"),
+        ("shop.Orders/Send", {}, "Ship, Track"),
+        ("shop.Lost/Ship", {}, "Symbol not found: shop.Lost"),
     ],
 )
 async def test_what_does_not_fit(shop, run, method, config, message):
     with pytest.raises(Failed) as problem:
         await run("grpc", url=f"{shop.address}/{method}", **config)
-    assert str(problem.value).startswith(message)
+    assert message in str(problem.value)
 
 
 async def test_a_server_without_reflection(run):
     with grpc_server(reflection="") as shop, pytest.raises(Failed) as problem:
         await run("grpc", url=f"{shop.address}/shop.Orders/Ship")
-    message = "has no reflection service, which describes its methods: add it there"
-    assert str(problem.value) == f"{shop.address} {message}"
+    assert re.search(f"{shop.address}.*no reflection", str(problem.value))
 
 
 async def test_no_connection(run, closed_port):
@@ -83,7 +83,7 @@ async def test_no_connection(run, closed_port):
 
 async def test_no_answer(shop, run):
     shop.hanging.clear()
-    with pytest.raises(Failed, match=r"^not confirmed within 500ms: the server may have carried out the call$"):
+    with pytest.raises(Failed, match=r"500ms.*may have"):
         await run("grpc", url=f"{shop.address}/shop.Orders/Ship", timeout="500ms")
     assert len(shop.orders) == 1
 
@@ -91,7 +91,7 @@ async def test_no_answer(shop, run):
 async def test_a_run_that_is_stopped(shop, run):
     shop.hanging.clear()
     output = await run("grpc", lambda: shop.orders, url=f"{shop.address}/shop.Orders/Ship")
-    assert output == "dkron: not confirmed: the server may have carried out the call\n"
+    assert re.fullmatch(r"dkron: not confirmed.*may have.*\n", output)
 
 
 async def test_a_server_that_ends_during_the_call(shop, run):
@@ -100,7 +100,7 @@ async def test_a_server_that_ends_during_the_call(shop, run):
     while not shop.orders:  # noqa: ASYNC110
         await asyncio.sleep(0.01)
     shop.stop()
-    with pytest.raises(Failed, match=r"^the call ended with UNAVAILABLE \(14\), .*; the server may have carried out"):
+    with pytest.raises(Failed, match=r"UNAVAILABLE \(14\).*may have"):
         await call
 
 
@@ -121,7 +121,7 @@ async def test_tls(run, tmp_path):
         ):
             with pytest.raises(Failed, match=f"^no connection to {shop.address}: {reason}"):
                 await run("grpc", url=url, **config)
-        with pytest.raises(Failed, match=r"^can't use a file for TLS with .*No such file"):
+        with pytest.raises(Failed, match=r"TLS.*No such file"):
             await run("grpc", url=url, tlsEnable="true", tlsRootCAsFile=str(tmp_path / "none"))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 
 import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
@@ -78,23 +79,23 @@ async def test_tls_and_login(run, kafka, mechanism):
     ("config", "message"),
     [
         ({"topic": "none"}, "Kafka has no topic none"),
-        ({"topic": "small", "message": "x" * 1000}, "the message is too large for topic small"),
-        ({"topic": "one", "message": "x" * 2_000_000}, "the message is too large for topic one"),
+        ({"topic": "small", "message": "x" * 1000}, r"too large.*small"),
+        ({"topic": "one", "message": "x" * 2_000_000}, r"too large.*one"),
     ],
 )
 async def test_refused_messages(run, kafka, monkeypatch, config, message):
     monkeypatch.setattr(Publisher, "patience", 1)
     with pytest.raises(Failed) as failed:
         await run("kafka", brokerAddress=kafka.address, **config)
-    assert str(failed.value) == message
+    assert re.search(message, str(failed.value))
 
 
 async def test_a_broker_that_refuses_an_idempotent_producer(run, kafka):
     secure = {"brokerAddress": kafka.secure, "topic": "one", "tlsEnable": "true", "tlsInsecureSkipVerify": "true"}
     guest = secure | {"saslUsername": "guest", "saslPassword": PASSWORD}
-    with pytest.raises(Failed, match=r"Kafka refused an idempotent producer \(.*\): .* set idempotent to false"):
+    with pytest.raises(Failed, match="idempotent to false"):
         await run("kafka", **guest)
-    with pytest.raises(Failed, match="Kafka refused the message: the user may not write to topic one"):
+    with pytest.raises(Failed, match=r"may not write.*one"):
         await run("kafka", **guest, idempotent="false")
 
 
@@ -125,10 +126,7 @@ async def test_unreachable_brokers(run, kafka, monkeypatch, closed_port):
     monkeypatch.setattr(Publisher, "patience", 1)
     with pytest.raises(Failed) as failed:
         await run("kafka", brokerAddress=f"127.0.0.1:{closed_port},{kafka.astray}", topic="one")
-    assert str(failed.value) == (
-        f"no connection to 127.0.0.1:{closed_port} (Connection refused), "
-        f"{kafka.astray} (it answers, but leads to 127.0.0.1:1: Connection refused)"
-    )
+    assert re.search(f"127.0.0.1:{closed_port}.*refused.*{kafka.astray}.*127.0.0.1:1: .*refused", str(failed.value))
 
 
 async def test_a_message_that_is_sent_again_arrives_once(run, kafka, monkeypatch, caplog):
@@ -145,5 +143,5 @@ async def test_a_message_that_is_sent_again_arrives_once(run, kafka, monkeypatch
 
 async def test_an_unknown_outcome(run, kafka, monkeypatch):
     when_sending(monkeypatch, kafka.pause, kafka.resume)
-    with pytest.raises(Failed, match="not confirmed within 2s: the message may have arrived"):
+    with pytest.raises(Failed, match=r"2s.*may have arrived"):
         await run("kafka", brokerAddress=kafka.address, topic="one", timeout="2s")

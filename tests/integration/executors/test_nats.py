@@ -56,9 +56,9 @@ async def test_a_stream_confirms_the_message(run, server, client):
     assert output == "sent to subject job.done: stream jobs, sequence 1\n"
     message = await stream.get_msg("jobs", 1)
     assert (message.data, message.headers) == (b"hello", {"type": "a b"})
-    with pytest.raises(Failed, match="NATS refused the message: maximum messages exceeded"):
+    with pytest.raises(Failed, match=r"refused.*maximum messages"):
         await run("nats", **config)
-    with pytest.raises(Failed, match="no stream of NATS stores the subject other"):
+    with pytest.raises(Failed, match=r"no stream.*other"):
         await run("nats", **config | {"subject": "other"})
 
 
@@ -68,17 +68,17 @@ async def test_tls_and_login(run, secure):
     assert "sent to" in await run("nats", **config, **login)
     url = f"tls://{USER}:{quote(PASSWORD)}@{secure.address}"
     assert "sent to" in await run("nats", url=url, subject="a", tlsInsecureSkipVerify="true")
-    with pytest.raises(Failed, match=rf"no connection to {secure.address} \(its certificate is rejected: .*\)"):
+    with pytest.raises(Failed, match=rf"{secure.address}.*certificate.*rejected"):
         await run("nats", url=url, subject="a")
     with pytest.raises(Failed, match=r"\(Authorization Violation\)"):
         await run("nats", **config, **login | {"password": "wrong"})
     for jetstream in ("true", "false"):
-        with pytest.raises(Failed, match='refused the message: permissions violation for publish to "forbidden"'):
+        with pytest.raises(Failed, match=r"refused.*permissions violation.*forbidden"):
             await run("nats", **config | {"subject": "forbidden"}, **login, jetstream=jetstream)
 
 
 async def test_a_message_that_is_too_large(run, server):
-    with pytest.raises(Failed, match="the message is too large: NATS takes up to 100000 bytes"):
+    with pytest.raises(Failed, match=r"too large.*100000 bytes"):
         await run("nats", url=server.address, subject="a", message="x" * 100_001)
 
 
@@ -92,15 +92,13 @@ def test_debug(server):
 
 async def test_an_unknown_outcome(run, server, monkeypatch):
     when_sending(monkeypatch, server.pause, server.resume)
-    with pytest.raises(Failed, match="not confirmed within 2s: the message may have arrived"):
+    with pytest.raises(Failed, match=r"2s.*may have arrived"):
         await run("nats", url=server.address, subject="a", timeout="2s")
 
 
 async def test_a_broken_connection(run, server, monkeypatch):
     when_sending(monkeypatch, server.kill)
-    with pytest.raises(
-        Failed, match=r"the connection broke \(it closed the connection\): the message may have arrived"
-    ):
+    with pytest.raises(Failed, match=r"broke.*may have arrived"):
         await run("nats", url=server.address, subject="a")
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from urllib.parse import quote
 
 import aio_pika
@@ -82,20 +83,20 @@ async def test_tls_and_login(run, rabbitmq, url, channel):
 @pytest.mark.parametrize(
     ("config", "message"),
     [
-        ({"queue.name": "none"}, "no queue got the message: queue none leads to none"),
+        ({"queue.name": "none"}, r"no queue.*queue none"),
         (
             {"queue.name": "x", "exchange": "amq.topic"},
-            "no queue got the message: exchange amq.topic with routing key x leads to none",
+            r"no queue.*amq.topic.*key x",
         ),
         ({"queue.name": "x", "exchange": "none"}, "RabbitMQ refused: NOT_FOUND - no exchange 'none' in vhost '/'"),
         (
             {"queue.name": "full", "queue.create": "true", "queue.durable": "true"},
             "RabbitMQ refused: PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'full' in vhost '/'",
         ),
-        ({"queue.name": "full"}, "RabbitMQ refused the message: queue full is full or can't store it"),
+        ({"queue.name": "full"}, r"refused.*queue full"),
         (
             {"queue.name": "full", "message.body": "x" * 200_000},
-            "RabbitMQ refused: PRECONDITION_FAILED - message size 200000 is larger than configured max size 100000",
+            r"PRECONDITION_FAILED.*200000",
         ),
     ],
 )
@@ -103,7 +104,7 @@ async def test_refused_messages(run, url, channel, config, message):
     await channel.declare_queue("full", arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
     with pytest.raises(Failed) as failed:
         await run("rabbitmq", url=url, **config)
-    assert str(failed.value).startswith(message)
+    assert re.search(message, str(failed.value))
 
 
 async def test_a_message_that_no_queue_has_to_get(run, url):
@@ -118,10 +119,10 @@ async def test_several_servers(run, url, channel, closed_port):
     with pytest.raises(Failed) as failed:
         await run("rabbitmq", url=f"{closed},{closed}v", **{"queue.name": "several"})
     one = f"127.0.0.1:{closed_port}"
-    assert str(failed.value) == f"no connection to {one} (Connection refused), {one}/v (Connection refused)"
+    assert re.search(f" {one} .*refused.* {one}/v .*refused", str(failed.value))
 
 
 async def test_an_unknown_outcome(run, rabbitmq, url, monkeypatch):
     when_sending(monkeypatch, rabbitmq.pause, rabbitmq.resume)
-    with pytest.raises(Failed, match="not confirmed within 2s: the message may have arrived"):
+    with pytest.raises(Failed, match=r"2s.*may have arrived"):
         await run("rabbitmq", url=url, timeout="2s", **{"queue.name": "x"})

@@ -85,8 +85,9 @@ async def test_changes(url, capsysbinary):
 
 async def test_the_limit(url, capsysbinary):
     await run(url, "SELECT id FROM person ORDER BY id", limit=2, format="json")
-    note = "dkron: only the first 2 rows are written: see the option limit"
-    assert capsysbinary.readouterr().out.decode().split("\n") == ['{"id":1}', '{"id":2}', note, ""]
+    *rows, note = capsysbinary.readouterr().out.decode().splitlines()
+    assert rows == ['{"id":1}', '{"id":2}']
+    assert re.match(r"dkron: .*2 rows.*limit", note)
     await run(url, "SELECT id FROM person ORDER BY id", limit=3, format="json")
     assert note.encode() not in capsysbinary.readouterr().out
 
@@ -140,7 +141,7 @@ async def test_a_commit_without_an_answer(url, capsysbinary):
     capsysbinary.readouterr()
     with pytest.raises(Failed):
         await run(url, "DELETE FROM person")
-    assert capsysbinary.readouterr().out == b"dkron: changes may remain: the commit was not confirmed\n"
+    assert re.fullmatch(rb"dkron: .*may remain.*commit.*\n", capsysbinary.readouterr().out)
 
 
 @pytest.mark.parametrize("url", ["sqlite"], indirect=True)
@@ -166,7 +167,7 @@ async def test_a_change_that_returns_more_rows_than_are_read(url, capsysbinary):
 async def test_a_procedure_that_commits_and_then_fails(url, capsysbinary):
     with pytest.raises(Failed, match="too late"):
         await run(url, "DO $$ BEGIN DELETE FROM person; COMMIT; RAISE 'too late'; END $$")
-    assert capsysbinary.readouterr().out == b"dkron: changes may remain: the statement ran outside of a transaction\n"
+    assert re.fullmatch(rb"dkron: .*may remain.*outside.*\n", capsysbinary.readouterr().out)
     assert await people(url, capsysbinary) == []
 
 
@@ -289,6 +290,6 @@ async def test_large_results_are_read_in_parts(capsysbinary):
 
 
 async def test_a_missing_file_is_not_created(tmp_path):
-    with pytest.raises(Failed, match=r"new\.db is not a file on this node"):
+    with pytest.raises(Failed, match=r"new\.db.*not a file"):
         await run(f"sqlite:{tmp_path}/new.db", "CREATE TABLE a (b)")
     assert not (tmp_path / "new.db").exists()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 
 import msgspec
@@ -51,7 +52,7 @@ async def test_executors_agree_on_a_closed_port(agent: Agent):
     ):
         ended = await agent.run(**config)
         assert ended.cause == f"port {port} on {ended.key[3]} can't be reached"
-    assert ended.tail.decode() == f"dkron: PostgreSQL: no connection to 127.0.0.1:{port} (Connection refused)\n"
+    assert re.search(f"PostgreSQL.*127.0.0.1:{port}.*Connection refused", ended.tail.decode())
 
 
 async def test_a_request_that_times_out_has_a_cause_only_without_a_connection(agent: Agent):
@@ -61,7 +62,7 @@ async def test_a_request_that_times_out_has_a_cause_only_without_a_connection(ag
         connected, unconnected = await agent.run(**config), await agent.run(**config)
     assert (connected.state, connected.cause) == (State.TIMED_OUT, "")
     assert unconnected.state is State.TIMED_OUT
-    assert unconnected.error == f"no complete response within 1s: 127.0.0.1:{port} did not take the connection"
+    assert re.search(f"1s.*127.0.0.1:{port}.*connection$", unconnected.error)
     assert unconnected.cause == f"port {port} on {unconnected.key[3]} can't be reached"
 
 

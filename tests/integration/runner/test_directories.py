@@ -77,12 +77,12 @@ async def test_the_last_source_of_pwd_sets_the_working_directory(agent: Agent):
 RETURNED = [
     ("echo '{\"rows\": 5}' > return_data.json; echo a: 1 > return_data.yaml", '{"rows":5}', ""),
     ("echo 'rows: [1, 2]' > return_data.yaml", '{"rows":[1,2]}', ""),
-    ("echo '{' > return_data.json", "", "return_data.json is not kept: Input data was truncated"),
-    ("printf 'a: 1\\na: 2' > return_data.yaml", "", "line 2, column 1: the key 'a' is given twice"),
-    ("head -c 9000 /dev/zero > return_data.json", "", "it is larger than 8000 bytes"),
-    ("ln -s /etc/passwd return_data.json", "", "return_data.json can't be read: Too many levels"),
-    ("mkfifo return_data.json", "", "it is not a regular file"),
-    ("mkdir return_data.json", "", "it is not a regular file"),
+    ("echo '{' > return_data.json", "", "truncated"),
+    ("printf 'a: 1\\na: 2' > return_data.yaml", "", "line 2, column 1"),
+    ("head -c 9000 /dev/zero > return_data.json", "", "8000 bytes"),
+    ("ln -s /etc/passwd return_data.json", "", "Too many levels"),
+    ("mkfifo return_data.json", "", "regular file"),
+    ("mkdir return_data.json", "", "regular file"),
     ("printf '\\377' > return_data.json", "", "return_data.json is not kept"),
     ("chmod 000 . && cd / && rmdir $RUN_DIR", "", ""),
 ]

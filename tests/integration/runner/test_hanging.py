@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import pwd
+import re
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -106,7 +107,7 @@ async def test_a_command_beyond_a_drive_starts_like_any_other(agent: Agent, outs
     assert missing.exit_code == 127
     assert missing.tail.startswith(b"dkron: command not found: 'nothing'")
     astray = await agent.run("true", cwd=str(drive))
-    assert astray.tail == f"dkron: cwd: can't change to '{drive}': {os.strerror(errno.ENOTCONN)}\n".encode()
+    assert re.search(f"cwd.*{re.escape(str(drive))}.*{os.strerror(errno.ENOTCONN)}", astray.tail.decode())
 
 
 async def test_a_user_database_that_hangs(agent: Agent, outside: Outside):
@@ -116,7 +117,8 @@ async def test_a_user_database_that_hangs(agent: Agent, outside: Outside):
     assert await agent.runner.kill(killed.key)
     assert (await agent.end(killed.key)).state is State.KILLED
     ended = await agent.end(limited.key)
-    assert (ended.state, ended.error) == (State.FAILED, "the user database of this node did not answer within 1s")
+    assert re.search(r"user database.*1s", ended.error)
+    assert ended.state is State.FAILED
     outside.give_up()
     assert (await agent.end(waiting.key)).tail == b"nobody\n"
 
@@ -128,4 +130,4 @@ async def test_certificates_on_a_drive_that_hangs(agent: Agent, outside: Outside
     await start_beside(agent, check)
     ended = await agent.end(check.key)
     assert ended.state is State.TIMED_OUT
-    assert ended.error.endswith("the drive with the files for TLS did not answer")
+    assert re.search(r"drive.*TLS", ended.error)

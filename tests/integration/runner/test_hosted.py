@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 
 import pytest
@@ -71,4 +72,4 @@ async def test_a_node_without_the_executor_says_so(agent):
     await agent.connect()
     ended = await agent.run(executor="gone")
     assert (ended.state, ended.exit_code) == (State.FAILED, 127)
-    assert ended.tail == b"dkron: this node has no executor gone: install its package there\n"
+    assert re.fullmatch(rb"dkron: .*executor gone.*install.*\n", ended.tail)

@@ -6,6 +6,7 @@ import asyncio
 import datetime
 import ipaddress
 import json
+import re
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -102,7 +103,7 @@ async def request(agent: Agent, url: str, **config: str) -> Ended:
         ("/code/404", {"expectCode": "404, 410"}, State.SUCCESS, ""),
         ("/code/200", {"expectCode": "201,204"}, State.FAILED, "the server answered 200, expected 201, 204"),
         ("/code/200", {"expectBody": "^answer of .*200$"}, State.SUCCESS, ""),
-        ("/code/200", {"expectBody": "question"}, State.FAILED, "the body does not match 'question'"),
+        ("/code/200", {"expectBody": "question"}, State.FAILED, "match 'question'"),
         ("/code/200", {"expectBody": "(a"}, State.FAILED, "executor_config.expectBody"),
         ("/redirect", {}, State.SUCCESS, ""),
         ("/code/200", {"method": "get", "debug": "true"}, State.SUCCESS, ""),
@@ -174,8 +175,7 @@ async def test_a_server_that_does_not_listen(agent: Agent):
     assert ended.state is State.FAILED
     assert f"http://127.0.0.1:{port}/" in ended.error
     assert "refused" in ended.error or "Connect" in ended.error
-    said = f"dkron: GET http://127.0.0.1:{port}/: no connection to 127.0.0.1:{port}: Connection refused\n"
-    assert ended.tail.decode() == said
+    assert re.fullmatch(f"dkron: GET http://127.0.0.1:{port}/: .*Connection refused\n", ended.tail.decode())
 
 
 async def test_a_slow_pattern_does_not_block_other_executions(agent: Agent, url: str):

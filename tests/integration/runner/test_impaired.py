@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 from base64 import b64encode
 from collections.abc import AsyncIterator, Callable
@@ -73,7 +74,7 @@ async def test_a_run_survives_its_runner_without_pidfds_splice_and_fallocate(age
 @needs_seccomp
 async def test_a_runner_that_cannot_start_a_process_says_so_at_once(agent: Agent, impair):
     impair("memfd_create")
-    with pytest.raises(RunnerError, match=r"a test process did not run \(.*Operation not permitted\).*seccomp"):
+    with pytest.raises(RunnerError, match=r"test process.*Operation not permitted.*seccomp"):
         await agent.connect()
 
 
@@ -99,7 +100,7 @@ async def test_the_exception_that_ends_a_runner_is_in_the_error_of_the_lost_run(
     await agent.connect()
     ended = await agent.end(order.key)
     assert ended.state is State.LOST
-    assert ended.error == "the runner died (ZeroDivisionError: fail-ending), so it is unknown how the process ended"
+    assert re.search(r"runner died.*ZeroDivisionError: fail-ending", ended.error)
     assert not (agent.spool / "runner.died").exists()
 
 

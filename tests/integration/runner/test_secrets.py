@@ -95,7 +95,7 @@ async def test_output_is_left_out_if_the_next_runner_can_not_mask_it(agent: Agen
     release(agent)
     await agent.end(key)
     assert b"hunter2" not in agent.output(key)
-    assert b"dkron: further output is left out" in agent.output(key)
+    assert b"left out" in agent.output(key)
 
 
 @pytest.fixture

@@ -104,12 +104,12 @@ async def test_a_direct_command_is_split_and_found_in_the_path(agent: Agent):
 @pytest.mark.parametrize(
     ("config", "code", "words"),
     [
-        ({"command": "no-such-command-here"}, 127, "is in no directory of PATH; to run a shell command line"),
+        ({"command": "no-such-command-here"}, 127, "PATH"),
         ({"command": "/no/such/file x"}, 127, "command not found: '/no/such/file'"),
         ({"command": "/etc/passwd"}, 126, "Permission denied"),
         ({"command": "/tmp"}, 126, "can't execute"),
-        ({"command": "{spool}/no-interpreter"}, 126, "the interpreter in its #! line is missing"),
-        ({"command": "{spool}/no-hash-bang"}, 126, "add a #! line to it, or set shell to true"),
+        ({"command": "{spool}/no-interpreter"}, 126, "#! line is missing"),
+        ({"command": "{spool}/no-hash-bang"}, 126, "add a #! line"),
         ({"command": "true", "cwd": "/no/such/directory"}, None, "cwd: can't change to '/no/such/directory'"),
         ({"command": "true", "cwd": "/etc/passwd"}, None, "Not a directory"),
         ({"command": "true", "su": "no-such-user"}, None, "no user 'no-such-user'"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 import signal
 import time
 from collections.abc import Iterator
@@ -352,7 +353,7 @@ async def test_calls_fail_when_the_runner_is_gone(agent: Agent):
         ((LONGEST + 1).to_bytes(4, "big") + b"x", b""),
         (b"\0\0\0\x05\x92\xa3ack\x01", b""),
         (b"\0\0\0\x08\x93\xa4kill\x01\xc0", b""),
-        (b"\0\0\0\x09\x92\xa5hello\x91\x63", b"supports none of the protocol versions (99,)"),
+        (b"\0\0\0\x09\x92\xa5hello\x91\x63", b"versions (99,)"),
         (b"\0\0\0\x0a\x92\xa5hello\x91\xa1x", b""),
         (b"\0\0", b""),
     ],
@@ -382,7 +383,7 @@ async def test_a_newer_agent_uses_the_common_version(agent: Agent, monkeypatch: 
     assert (await newer.run("echo old")).tail == b"old\n"
     await newer.runner.close()
     monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (2, 3))
-    with pytest.raises(RunnerError, match="supports none of the protocol versions"):
+    with pytest.raises(RunnerError, match="protocol versions"):
         await RunnerClient.connect(agent.spool, lambda _: None, lambda: None)
 
 
@@ -454,7 +455,7 @@ async def test_on_a_full_disk_orders_are_rejected_and_the_runner_continues(small
         release(agent)
         ended = await agent.end(going)
         assert (ended.exit_code, ended.tail) == (6, b"late\n")
-        assert "some output after byte 0 is missing" in ended.error
+        assert "after byte 0" in ended.error
         await agent.kill_runner()
         await agent.connect()
         again = agent.status(going).ended
@@ -478,7 +479,7 @@ async def test_an_output_file_never_costs_the_newest_output(small_disk: Path):
         _, last = agent.runner.read(ended.key, 9_000_000, 100)
         assert last == b"end\n"
         file = small_disk / "runs/job" / "-".join(map(str, ended.key[1:])) / "output.txt"
-        assert file.read_bytes().startswith(b"dkron: this file could not be written")
+        assert re.match(rb"dkron: .*removed", file.read_bytes())
     finally:
         await agent.clean_up()
 

@@ -23,4 +23,4 @@ def health_checks():
     """Return the checks of a server that is never started."""
     with tempfile.TemporaryDirectory() as folder:
         settings = Settings(server=True, node_name="s1", data_dir=Path(folder))
-        return Agent(settings, reload=None, hung_up=None, session=None)._checkup.checks
+        return Agent(settings, reload=None, hung_up=None, session=None)._diagnostics.checks

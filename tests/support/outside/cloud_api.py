@@ -1,64 +1,40 @@
-"""A server on loopback that stands in for the API of a cloud or of Kubernetes."""
+"""Lets the server of `fake_api.py` stand in for the API of a cloud or of Kubernetes."""
 
 from __future__ import annotations
 
 import json
 import ssl
-from collections.abc import Callable, Generator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
 from aiohttp import web
 
-from tests.support.loop_thread import loop_thread
+from tests.support.outside.fake_api import Answer, FakeServer, Request, serving
 from tests.support.processes import HOST
 
-
-@dataclass(frozen=True)
-class Asked:
-    path: str
-    query: dict[str, str]
-    headers: dict[str, str]
-    body: str
+Asked = Request
 
 
-@dataclass
-class CloudApi:
-    """`answers` has, by path, JSON, a text, or a function of the request that returns one of them or a response."""
+class CloudApi(FakeServer):
+    """Answers by path alone, and keeps the bodies of requests as text. An answer is JSON, a text, a response of
+    aiohttp, or a function of the request that returns one of these."""
 
-    url: str = ""
-    answers: dict[str, Any | Callable[[Asked], Any]] = field(default_factory=dict)
-    asked: list[Asked] = field(default_factory=list)
+    def decode_body(self, raw: bytes, content_type: str) -> str:
+        return raw.decode()
 
-    async def handle(self, request: web.Request) -> web.Response:
-        self.asked.append(Asked(request.path, dict(request.query), dict(request.headers), await request.text()))
+    def answer(self, request: Request) -> Answer:
+        self.requests.append(request)
         answer = self.answers.get(request.path, web.Response(status=404))
-        answer = answer(self.asked[-1]) if callable(answer) else answer
-        if isinstance(answer, web.Response):
-            return answer
-        return web.Response(text=answer) if isinstance(answer, str) else web.json_response(answer)
+        if callable(answer):
+            answer = answer(request)
+        if not isinstance(answer, web.Response):
+            answer = web.Response(text=answer) if isinstance(answer, str) else web.json_response(answer)
+        return Answer(answer.body or b"", answer.status, dict(answer.headers))
 
 
-@contextmanager
-def cloud_api(tls: ssl.SSLContext | None = None) -> Generator[CloudApi]:
-    api = CloudApi()
-
-    async def listen() -> web.ServerRunner:
-        runner = web.ServerRunner(web.Server(api.handle, access_log=None), shutdown_timeout=0.1)
-        await runner.setup()
-        await web.TCPSite(runner, HOST, 0, ssl_context=tls).start()
-        return runner
-
-    with loop_thread() as thread:
-        runner = thread.run(listen())
-        api.url = f"{'https' if tls else 'http'}://{HOST}:{runner.addresses[0][1]}"
-        try:
-            yield api
-        finally:
-            thread.close_servers()
-            thread.run(runner.cleanup())
+def cloud_api(tls: ssl.SSLContext | None = None) -> AbstractContextManager[FakeServer]:
+    return serving(fake=CloudApi(), host=HOST, tls=tls)
 
 
 PODS = "/api/v1/namespaces/default/pods"

@@ -1,8 +1,9 @@
-"""A server with answers that a test defines, and objects as the API shows them."""
+"""An HTTP server whose answers a test defines, and objects as dkronpy's API shows them."""
 
 from __future__ import annotations
 
 import json
+import ssl
 import threading
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -43,6 +44,9 @@ class FakeServer:
     def on(self, method: str, path: str, answer: Any) -> None:
         self.answers[method, path] = answer
 
+    def decode_body(self, raw: bytes, content_type: str) -> Any:
+        return raw if content_type == "application/octet-stream" else json.loads(raw or b"null")
+
     def answer(self, request: Request) -> Answer:
         self.requests.append(request)
         found = self.answers.get((request.method, request.path))
@@ -69,7 +73,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _serve(self) -> None:
         parts = urlsplit(self.path)
         raw = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        body = raw if self.headers.get_content_type() == "application/octet-stream" else json.loads(raw or b"null")
+        body = self.fake.decode_body(raw, self.headers.get_content_type())
         request = Request(self.command, parts.path, dict(parse_qsl(parts.query)), dict(self.headers), body)
         answer = self.fake.answer(request)
         content = answer.body if isinstance(answer.body, bytes) else json.dumps(answer.body).encode()
@@ -90,19 +94,25 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def serving(port: int = 0) -> Generator[FakeServer]:
+def serving(
+    port: int = 0, *, fake: FakeServer | None = None, host: str = "127.0.0.1", tls: ssl.SSLContext | None = None
+) -> Generator[FakeServer]:
     """Run a fake server on a port, or on any free one."""
-    fake = FakeServer()
+    fake = fake or FakeServer()
     handler = type("Handler", (_Handler,), {"fake": fake})
-    with ThreadingHTTPServer(("127.0.0.1", port), handler) as http:
+    with ThreadingHTTPServer((host, port), handler) as http:
         http.daemon_threads = True
         http.block_on_close = False
-        fake.url = f"http://127.0.0.1:{http.server_address[1]}"
+        if tls is not None:
+            http.socket = tls.wrap_socket(http.socket, server_side=True)
+        fake.url = f"{'https' if tls else 'http'}://{host}:{http.server_address[1]}"
         thread = threading.Thread(target=http.serve_forever, kwargs={"poll_interval": 0.002})
         thread.start()
-        yield fake
-        http.shutdown()
-        thread.join()
+        try:
+            yield fake
+        finally:
+            http.shutdown()
+            thread.join()
 
 
 def make_job(name: str, **fields: Any) -> dict[str, Any]:

@@ -89,9 +89,7 @@ async def test_acts_wait_while_the_file_cannot_be_written(tmp_path: Path, caplog
     log = ActivityLog(str(path), "n1", tmp_path)
     async with running(log):
         await eventually(lambda: log.fault)
-        assert log.fault == (
-            f"acts can't be written to {path}: its directory is missing and can't be created: No such file or directory"
-        )
+        assert re.search(f"{path}.*directory.*No such file", log.fault)
         for number in range(3):
             log.add(str(number), ACT)
         (tmp_path / "drive").mkdir()

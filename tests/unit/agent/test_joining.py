@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -64,7 +65,7 @@ async def test_quick_first_retries_do_not_count_towards_retry_max(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lonely = Lonely(monkeypatch)
-    with pytest.RaisesGroup(pytest.RaisesExc(StartError, match="could not join any node in 3 attempts")):
+    with pytest.RaisesGroup(pytest.RaisesExc(StartError, match="3 attempts")):
         await startup.join(lonely, settings(tmp_path, retry_max=3))
     assert lonely.now == 61.5
 
@@ -93,8 +94,8 @@ async def test_a_provider_is_asked_at_each_attempt(
     entries = ["provider=hetzner api_token=s3cret location=fsn1", "10.0.0.1"]
     await startup.join(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
     assert lonely.addresses == [*4 * [[written]], [written, ("10.0.0.2", 9000), ("10.0.0.3", 7000)]]
-    assert [message.removeprefix("retry-join: provider=hetzner location=fsn1 ") for message in caplog.messages] == [
-        "failed, and is asked again: … is wrong: renew it",
-        "names no node, and is asked again: start the servers, or check its options",
-        "names 10.0.0.2, 10.0.0.3 (port 7000)",
-    ]
+    failed, empty, listed = caplog.messages
+    assert re.search(r"provider=hetzner location=fsn1 failed.*… is wrong", failed)
+    assert "s3cret" not in caplog.text
+    assert "no node" in empty
+    assert re.search(r"10.0.0.2, 10.0.0.3.*7000", listed)

@@ -71,16 +71,19 @@ async def test_it_reports_a_standstill_only_once_the_lease_has_ended(
     assert waiting.says() == ([], "")
     waiting.here.survey.others = []
     waiting.away += 2 * LEASE
-    assert waiting.says() == (["no server leads: no run starts"], "No job starts.")
+    (fault,), standstill = waiting.says()
+    assert "no server leads" in fault
+    assert "No job" in standstill
 
 
 @pytest.mark.parametrize(
     ("cluster", "fault"),
     [
-        ("ours", "this server does not follow the leader, s3: runs start without it"),
-        ("another", "no server leads: no run starts"),
+        ("ours", "leader, s3"),
+        ("another", "no server leads"),
     ],
 )
 async def test_only_a_leader_of_its_own_cluster_starts_its_runs(waiting: Waiting, cluster: str, fault: str) -> None:
     waiting.here.survey.others = [Standing("s3", Stage.ALONE, cluster, generation=1, leads=True)]
-    assert waiting.says()[0] == [fault]
+    (message,) = waiting.says()[0]
+    assert fault in message

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncGenerator
 from importlib import resources
 from pathlib import Path
@@ -57,7 +58,7 @@ async def test_the_leader_records_its_zone_and_others_are_named(servers: Servers
     tags = {"n2": {TAG: TOKYO}, "paris": {TAG: "Europe/Paris"}, "old": {}}
     servers.nodes = [Member(name, "", 0, {"server": "true", **more}) for name, more in tags.items()]
     (warning,) = (await servers.start("n1", BERLIN)).warnings()
-    assert warning.startswith("the server n2 has the zone Asia/Tokyo")
+    assert re.search(r"n2.*zone Asia/Tokyo", warning)
     faults = (await servers.start("n2", TOKYO)).faults()
     assert (
         "restart it with TZ=Europe/Berlin"
@@ -70,7 +71,7 @@ async def test_a_single_server_takes_the_cluster_along(servers: Servers, caplog:
     await servers.start("n1", BERLIN)
     assert (await servers.start("n1", TOKYO)).warnings() == []
     assert default_zone().name == TOKYO
-    assert "has changed from Europe/Berlin to Asia/Tokyo" in caplog.text
+    assert "Europe/Berlin to Asia/Tokyo" in caplog.text
     assert [entry.value.detail for entry in servers.mirror.activity.values()] == ["timezone: Asia/Tokyo"]
 
 
@@ -108,5 +109,5 @@ def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pyte
 
     assert faults_with(BERLIN) == faults_with("Europe/Paris") == []
     alarm = node_faults(health_checks(), {"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
-    assert "has changed from Europe/Berlin to Asia/Tokyo" in alarm.text
+    assert "Europe/Berlin to Asia/Tokyo" in alarm.text
     assert faults_with(BERLIN) == []

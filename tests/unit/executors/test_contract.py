@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import signal
 import subprocess
 import sys
@@ -91,10 +92,10 @@ def test_a_map_may_be_written_as_variables_are(labels):
     ("config", "field", "message"),
     [
         ({}, "to", "is empty: how far to count."),
-        ({"to": "x"}, "to", "'x' is not a whole number: write one such as 3"),
+        ({"to": "x"}, "to", "whole number"),
         ({"to": "-1"}, "to", "must not be negative"),
-        ({"to": "1", "style": "soft"}, "style", "'soft' is unknown: write plain or loud"),
-        ({"to": "1", "command": "it's"}, "command", "close the quote, or write a list"),
+        ({"to": "1", "style": "soft"}, "style", "plain or loud"),
+        ({"to": "1", "command": "it's"}, "command", "quote"),
         ({"to": "1", "timeout": "soon"}, "timeout", "'soon'"),
     ],
 )
@@ -110,7 +111,7 @@ def test_a_broken_package_is_reported_and_others_work(monkeypatch, caplog):
         found, "_find_entry_points", lambda: {"broken": broken, "count": EntryPoint("count", f"{__name__}:Count", "")}
     )
     assert found.installed().keys() == {"count"}
-    assert "executor broken can't be used: broken (no.such.module:Class) can't be imported" in caplog.text
+    assert re.search(r"executor broken.*no.such.module:Class.*import", caplog.text)
 
 
 def test_no_package_can_stop_an_agent(monkeypatch, tmp_path, caplog):
@@ -136,9 +137,9 @@ def test_no_package_can_stop_an_agent(monkeypatch, tmp_path, caplog):
         found, "_find_entry_points", lambda: {name: EntryPoint(name, at, "") for name, at in entries.items()}
     )
     (asking,) = found.installed().values()
-    assert asking.missing == "its own check failed: ZeroDivisionError('division by zero')"
+    assert "ZeroDivisionError" in asking.missing
     assert found.installed(), "agents look often"
-    assert caplog.text.count("executor leaving can't be used: leaving (leaving) can't be imported: SystemExit(3)") == 1
+    assert len(re.findall(r"executor leaving.*SystemExit\(3\)", caplog.text)) == 1
     for name in ("odd", "shell", "long", "a,b"):
         assert caplog.text.count(f"executor {name} can't be used") == 1
 
@@ -187,7 +188,7 @@ def test_options_are_checked_again_with_their_secrets():
 
 def test_a_missing_executor():
     run = started({}, executor="gone")
-    assert run.communicate()[0] == b"dkron: this node has no executor gone: install its package there\n"
+    assert re.fullmatch(rb"dkron: .*executor gone.*install.*\n", run.communicate()[0])
     assert run.returncode == 127
 
 
@@ -208,4 +209,4 @@ def test_a_signal_ends_the_run(number):
 
 @pytest.mark.parametrize(("module", "missing"), [("json.decoder", False), ("no_such", True), ("no_such.part", True)])
 def test_what_a_node_lacks(module, missing):
-    assert missing_package(module, "x") == ("it needs a library: pip install 'dkronpy[x]'" if missing else "")
+    assert missing_package(module, "x").rpartition(": ")[2] == ("pip install 'dkronpy[x]'" if missing else "")

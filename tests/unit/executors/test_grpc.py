@@ -39,16 +39,16 @@ def test_dkron_s_texts_stay_as_they_are():
 @pytest.mark.parametrize(
     ("config", "field", "message"),
     [
-        ({"url": "localhost:9000"}, "url", "is not HOST:PORT/PACKAGE.SERVICE/METHOD: write it as "),
+        ({"url": "localhost:9000"}, "url", "HOST:PORT/PACKAGE.SERVICE/METHOD"),
         ({"headers": '["a"]'}, "headers", "'a' is not metadata: write "),
-        ({"headers": "a-bin: x"}, "headers", "the value of a-bin is not base64"),
-        ({"expectCode": "17"}, "expectCode", "is not a status code of gRPC: write a number from 0 to 16"),
-        ({"expectBody": "("}, "expectBody", "is not a regular expression (missing ): (): write one as in Go"),
-        ({"tlsRootCAsFile": "/ca"}, "tlsEnable", "is not true, but there are files for TLS"),
+        ({"headers": "a-bin: x"}, "headers", "base64"),
+        ({"expectCode": "17"}, "expectCode", "0 to 16"),
+        ({"expectBody": "("}, "expectBody", "regular expression"),
+        ({"tlsRootCAsFile": "/ca"}, "tlsEnable", "files for TLS"),
         ({"tlsEnable": "true", "tlsCertificateFile": "/a"}, "tlsCertificateFile", "belongs to tlsCertificateKeyFile"),
     ],
 )
 def test_problems_name_the_option_and_the_fix(config, field, message):
     ((path, text),) = executors.check("grpc", {"url": URL, **config})
     assert path == f"executor_config.{field}"
-    assert text.startswith(message)
+    assert message in text

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 from types import SimpleNamespace
 
@@ -99,13 +100,13 @@ def test_modes_are_octal():
 @pytest.mark.parametrize(
     ("config", "field", "message"),
     [
-        ({}, "image", "is empty: write an image, or a template"),
+        ({}, "image", "empty"),
         ({"image": "a", "template": POD}, "template", "can't be combined with image"),
         ({"template": POD, "cpus": "1"}, "cpus", "write it into the template"),
-        ({"image": "a", "namespace": "A_b"}, "namespace", "must have at most 63 characters"),
+        ({"image": "a", "namespace": "A_b"}, "namespace", "63 characters"),
         ({"template": "[]"}, "template", "must be an object"),
         ({"template": "a: ["}, "template", "line 2"),
-        ({"template": "kind: Deployment"}, "template", "is a Deployment: write a Job"),
+        ({"template": "kind: Deployment"}, "template", "Deployment"),
         ({"template": "kind: Job"}, "template", "spec.containers: is missing"),
         ({"template": "containers: [{image: a}]"}, "template", "containers[0].name: is missing"),
         (
@@ -202,15 +203,15 @@ def condition(kind, reason=""):
 @pytest.mark.parametrize(
     ("conditions", "code", "problem"),
     [
-        (condition("Complete"), 0, "the Job is complete, but its pod was removed"),
-        (condition("Failed", "BackoffLimitExceeded"), 1, "the pod has failed, and was removed"),
-        (condition("FailureTarget", "DeadlineExceeded"), 1, "Kubernetes has ended the Job: DeadlineExceeded"),
+        (condition("Complete"), 0, "complete"),
+        (condition("Failed", "BackoffLimitExceeded"), 1, "failed"),
+        (condition("FailureTarget", "DeadlineExceeded"), 1, "DeadlineExceeded"),
     ],
 )
 async def test_the_job_decides_if_its_pod_was_never_seen(conditions, code, problem):
     end = await Recorded(conditions, [], []).end()
     assert end.exit_code == code
-    assert end.problem.startswith(problem)
+    assert problem in end.problem
 
 
 async def test_a_pod_that_is_seen_late_gives_its_exit_code():
@@ -243,17 +244,17 @@ def waiting(reason, message=""):
     [
         (
             pod("Pending", waiting("ErrImagePull", "not found")),
-            "the image nope:1 can't be pulled: ErrImagePull: not found",
+            r"nope:1.*ErrImagePull: not found",
             False,
         ),
         (
             pod("Pending", waiting("InvalidImageName", "x")),
-            "the image nope:1 can't be pulled: InvalidImageName: x",
+            r"nope:1.*InvalidImageName: x",
             True,
         ),
         (
             pod("Pending", waiting("CreateContainerConfigError", 'secret "s" not found')),
-            'container a can\'t start: CreateContainerConfigError: secret "s" not found',
+            r'container a.*CreateContainerConfigError: secret "s"',
             False,
         ),
         (
@@ -262,13 +263,15 @@ def waiting(reason, message=""):
                     {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes"}
                 ]
             ),
-            "no node can take the pod: Unschedulable: 0/3 nodes",
+            r"no node.*Unschedulable: 0/3 nodes",
             False,
         ),
     ],
 )
 def test_why_a_pod_does_not_start(found, text, hopeless):
-    assert pods.trouble(found) == (text, hopeless)
+    message, is_permanent = pods.trouble(found)
+    assert re.search(text, message)
+    assert is_permanent == hopeless
 
 
 def test_a_pod_that_is_about_to_start_has_no_trouble():

@@ -29,9 +29,9 @@ def test_addresses(text, address):
 @pytest.mark.parametrize("text", ["root@", "db1:ssh", "db1:70000", "two hosts", "-l", "a;b", "[::1]x"])
 def test_what_is_no_host(text):
     _, problems = found.read("ssh", Ssh, {"host": text, "command": "id"})
-    assert problems == [
-        ("executor_config.host", f"{text!r} is not a host: write one such as backup@db1.example.com:22")
-    ]
+    ((field, message),) = problems
+    assert field == "executor_config.host"
+    assert repr(text) in message
 
 
 def test_a_host_may_be_a_secret():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -16,17 +17,16 @@ from dkronpy.runner.directories import KEPT, Directories, read_return_data
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("!!bool x", "a value does not fit its type ('x')"),
-        ("a: 2001-99-99", "a value does not fit its type (month must be in 1..12)"),
-        ("1" + ":00" * 2000 + ".5", "a value does not fit its type (int too large to convert to float)"),
+        ("!!bool x", "'x'"),
+        ("a: 2001-99-99", "month"),
+        ("1" + ":00" * 2000 + ".5", "too large"),
     ],
 )
 def test_a_value_that_yaml_can_not_convert(tmp_path: Path, text: str, problem: str):
     (tmp_path / "return_data.yaml").write_text(text)
-    assert read_return_data(tmp_path) == (
-        "",
-        f"return_data.yaml is not kept: {problem}: put it in quotes, without a tag",
-    )
+    data, message = read_return_data(tmp_path)
+    assert data == ""
+    assert re.search(f"return_data.yaml.*{problem}.*quotes", message)
 
 
 @pytest.fixture

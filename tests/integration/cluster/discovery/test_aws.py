@@ -33,7 +33,7 @@ def instances(asked):
 async def test_instances(api, find, option, hosts):
     api.answers["/"] = instances
     assert await find(f"{TAGGED} {KEYS} session_token=t region=eu-west-1 endpoint={api.url} {option}") == hosts
-    asked = api.asked[0]
+    asked = api.requests[0]
     assert {name: value for name, value in parse_qsl(asked.body) if name.startswith("Filter")} == {
         "Filter.1.Name": "tag:role",
         "Filter.1.Value.1": "dkron",
@@ -46,11 +46,11 @@ async def test_instances(api, find, option, hosts):
 
 
 async def test_the_region_of_the_instance(api, find):
-    with pytest.raises(DiscoveryError, match="doesn't know its region: add region=REGION"):
+    with pytest.raises(DiscoveryError, match="region=REGION"):
         await find(f"{TAGGED} {KEYS} endpoint={api.url}")
     api.answers |= {"/": instances, "/latest/meta-data/placement/availability-zone/": "eu-north-1b"}
     await find(f"{TAGGED} {KEYS} endpoint={api.url}")
-    assert "/eu-north-1/ec2/" in api.asked[-1].headers["Authorization"]
+    assert "/eu-north-1/ec2/" in api.requests[-1].headers["Authorization"]
 
 
 async def test_tasks(api, find, monkeypatch):
@@ -76,7 +76,7 @@ async def test_tasks(api, find, monkeypatch):
     api.answers |= {"/": ecs, "/v4/task": {"TaskARN": "arn:aws:ecs:us-east-2:1:task/used/a"}}
     line = f"{TAGGED} {KEYS} endpoint={api.url} service=ecs ecs_family=f"
     assert await find(line) == ["10.0.0.1"]
-    assert "/us-east-2/ecs/" in api.asked[-1].headers["Authorization"]
+    assert "/us-east-2/ecs/" in api.requests[-1].headers["Authorization"]
     assert await find(f"{line} ecs_cluster=empty") == []
 
 

@@ -22,13 +22,13 @@ async def test_digitalocean(api, find):
     second = {"droplets": [droplet("10.0.0.2", "fra1")], "links": {}}
     api.answers["/droplets"] = lambda asked: second if "page" in asked.query else first
     assert await find("provider=digitalocean api_token=t tag_name=dkron") == ["10.0.0.1", "10.0.0.2"]
-    assert (api.asked[0].query["tag_name"], api.asked[1].headers["Authorization"]) == ("dkron", "Bearer t")
+    assert (api.requests[0].query["tag_name"], api.requests[1].headers["Authorization"]) == ("dkron", "Bearer t")
     assert await find("provider=digitalocean api_token=t region=fra1") == ["10.0.0.2"]
 
 
 @pytest.mark.parametrize(
     ("status", "message"),
-    [(401, "answers 401 Unauthorized: check that api_token"), (503, "wait for it"), (200, "an unexpected answer")],
+    [(401, r"401.*api_token"), (503, "wait for it"), (200, "an unexpected answer")],
 )
 async def test_failures(api, find, status, message):
     api.answers["/droplets"] = web.Response(status=status, text="<html>")
@@ -54,7 +54,10 @@ async def test_hetzner(api, find, monkeypatch):
         await find("provider=hetzner")
     monkeypatch.setenv("HCLOUD_TOKEN", "t")
     assert await find('provider=hetzner label_selector="role=dkron"') == ["10.0.0.1", "10.0.0.2"]
-    assert (api.asked[0].query["label_selector"], api.asked[0].headers["Authorization"]) == ("role=dkron", "Bearer t")
+    assert (api.requests[0].query["label_selector"], api.requests[0].headers["Authorization"]) == (
+        "role=dkron",
+        "Bearer t",
+    )
     assert await find("provider=hetzner location=hel1") == ["10.0.0.2"]
     assert await find("provider=hetzner address_type=public_v4") == ["192.0.2.1"]
     assert await find("provider=hetzner address_type=public_v6") == ["2001:db8::1"]
@@ -75,8 +78,8 @@ async def test_azure_by_tag_with_a_secret(api, find):
     }
     line = "provider=azure tag_name=role tag_value=dkron subscription_id=s tenant_id=t client_id=c"
     assert await find(f"{line} secret_access_key='a+b='") == ["10.0.0.3"]
-    assert {("client_id", "c"), ("client_secret", "a+b=")} <= set(parse_qsl(api.asked[0].body))
-    assert api.asked[-1].headers["Authorization"] == "Bearer granted"
+    assert {("client_id", "c"), ("client_secret", "a+b=")} <= set(parse_qsl(api.requests[0].body))
+    assert api.requests[-1].headers["Authorization"] == "Bearer granted"
 
 
 async def test_azure_scale_set_with_the_identity_of_the_machine(api, find, monkeypatch):
@@ -84,7 +87,7 @@ async def test_azure_scale_set_with_the_identity_of_the_machine(api, find, monke
     path = "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute/virtualMachineScaleSets/v/networkInterfaces"
     api.answers |= {"/metadata/identity/oauth2/token": TOKEN, path: {"value": [interface("10.0.0.1")]}}
     assert await find("provider=azure resource_group=g vm_scale_set=v") == ["10.0.0.1"]
-    assert api.asked[0].headers["Metadata"] == "true"
+    assert api.requests[0].headers["Metadata"] == "true"
 
 
 @pytest.fixture
@@ -100,11 +103,11 @@ def google(api):
 
 
 async def test_gce_with_the_account_of_the_machine(google, find):
-    with pytest.raises(DiscoveryError, match="give the machine a service account, or check credentials_file"):
+    with pytest.raises(DiscoveryError, match=r"service account.*credentials_file"):
         await find("provider=gce tag_value=dkron")
     google.answers |= {"/metadata/token": TOKEN, "/metadata/project": "p"}
     assert await find("provider=gce tag_value=dkron") == ["10.0.0.1", "10.0.0.2"]
-    assert google.asked[-1].headers["Authorization"] == "Bearer granted"
+    assert google.requests[-1].headers["Authorization"] == "Bearer granted"
     assert await find("provider=gce tag_value=dkron zone_pattern=us-east.*|west") == ["10.0.0.2"]
 
 

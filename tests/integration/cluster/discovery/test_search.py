@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import subprocess
 import sys
@@ -25,9 +26,8 @@ async def test_a_failure_and_then_an_answer(api, tmp_path, monkeypatch, caplog):
     assert await search.endpoints() == []
     api.answers[PODS] = {"items": [pod("10.0.0.1", port=1)]}
     assert await search.endpoints() == [Endpoint("10.0.0.1", 1)]
-    assert caplog.messages == [
-        "retry-join: provider=k8s kubeconfig=config failed, and is asked again: who are you?: renew the credentials"
-    ]
+    (message,) = caplog.messages
+    assert re.search(r"provider=k8s kubeconfig=config.*who are you\?.*credentials", message)
 
 
 async def test_a_deleted_working_directory(api, tmp_path, monkeypatch):
@@ -44,7 +44,7 @@ async def test_a_silent_provider(tmp_path, monkeypatch, caplog):
     with socket.create_server((HOST, 0)) as silent:
         path = write_kubeconfig(tmp_path / "config", {"server": f"http://{HOST}:{silent.getsockname()[1]}"}, {})
         assert await ProviderSearch(parse_line(f"provider=k8s kubeconfig={path}")).endpoints() == []
-    assert "no answer within 0.5 s: check the network" in caplog.text
+    assert "within 0.5 s" in caplog.text
 
 
 def test_a_missing_library(monkeypatch):

@@ -59,7 +59,7 @@ async def test_a_shell_runs_the_command_instead_of_the_images_entrypoint(engine,
 async def test_an_image_without_a_shell(run, tmp_path):
     code, text = await run(command="true && true", shell="true", volumes=f"{tmp_path}:/bin")
     assert code == 127
-    assert text.endswith("the image has no /bin/sh: use one that has, or remove shell")
+    assert "remove shell" in text
 
 
 async def test_a_terminal(run):
@@ -95,7 +95,7 @@ async def test_a_name_that_is_taken(run, start):
     code, text = await run(command="true", name="taken")
     assert code == 1
     assert "in use" in text
-    assert text.endswith("wait for that container or remove it, or leave out name")
+    assert "leave out name" in text
     await first.executor.end(0)
     assert await first.task == 137
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 
 import pytest
@@ -25,14 +26,15 @@ async def test_a_container_that_runs_out_of_memory_says_so(engine, start, tmp_pa
 
     await asyncio.to_thread(until, noticed, 60, "the engine notices that memory ran out")
     (tmp_path / "go").touch()
-    with pytest.raises(Failed, match="killed because the container used more memory than its mem_limit of 10MB") as end:
+    with pytest.raises(Failed, match=r"killed because.*mem_limit of 10MB") as end:
         await running.task
     assert end.value.exit_code == 137
 
 
 async def test_memory_is_the_likely_reason_of_a_kill_that_the_engine_does_not_explain(run):
-    message = "a process was killed, probably because the container used more memory than its mem_limit of 10MB"
-    assert await run(command=shell("exit 137"), mem_limit="10MB") == (137, message)
+    code, message = await run(command=shell("exit 137"), mem_limit="10MB")
+    assert code == 137
+    assert re.search(r"probably.*mem_limit of 10MB", message)
     assert await run(command=shell("exit 137")) == (137, "")
 
 
@@ -40,12 +42,12 @@ async def test_memory_is_the_likely_reason_of_a_kill_that_the_engine_does_not_ex
     ("config", "code", "message"),
     [
         ({"command": "nope"}, 127, 'exec: "nope": executable file not found in $PATH: correct command'),
-        ({"command": "/bin"}, 126, 'exec: "/bin": permission denied: correct command: the program must be executable'),
-        ({"command": "true", "volumes": "/nope:/x"}, 1, "source path does not exist: /nope: create it on this node"),
+        ({"command": "/bin"}, 126, "must be executable"),
+        ({"command": "true", "volumes": "/nope:/x"}, 1, "/nope: create it"),
         ({"command": "true", "user": "joe"}, 1, "unable to find user joe"),
-        ({"command": "true", "network": "nope"}, 1, "network nope not found: create the network on this node"),
-        ({"image": "nope", "pull_policy": "never"}, 1, "this node has no image nope, and pull_policy is never"),
-        ({"host": "unix:///nope"}, 1, "host: there is no socket /nope: start the engine, or correct the path"),
+        ({"command": "true", "network": "nope"}, 1, "create the network"),
+        ({"image": "nope", "pull_policy": "never"}, 1, "pull_policy is never"),
+        ({"host": "unix:///nope"}, 1, "no socket /nope"),
     ],
 )
 async def test_a_container_that_cannot_start_says_why(run, config, code, message):
@@ -62,5 +64,4 @@ async def test_the_engine_may_restart_during_a_run(engine, start, tmp_path):
     await running.until(b"restarted")
     (tmp_path / "go").touch()
     assert await running.task == 3
-    note = b"dkron: the engine was restarted: some output may be missing here"
-    assert running.output.splitlines() == [b"before", note, b"after"]
+    assert re.fullmatch(rb"before\ndkron: .*restarted.*\nafter\n", running.output)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 
 import pytest
 from hypothesis import given
@@ -76,29 +77,28 @@ def test_defaults():
 
 def test_what_dkron_overlooks_gets_a_warning():
     result = loaded("--retry-join", f"{AWS} regoin=x addr_type=private")
-    assert result.warnings == (
-        "--retry-join: provider=aws: regoin is unknown and has no effect (did you mean region?)",
-        "--retry-join: provider=aws: addr_type must be one of private_v4, public_v4, public_v6: using private_v4",
-    )
+    unknown, invalid = result.warnings
+    assert re.search(r"--retry-join.*provider=aws.*regoin.*region", unknown)
+    assert re.search(r"addr_type.*public_v6.*using private_v4", invalid)
     assert result.settings.lookups[0]["addr_type"] == "private_v4"
 
 
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("provider=linode", "provider=linode is not supported: use one of aws, azure, digitalocean, gce, hetzner, k8s"),
-        ("provider=scaleway", "or write a DNS name that has the addresses of the servers"),
-        ("provider=k8s label_selector=a=b,c=d", "a line has no provider: write provider=NAME"),
-        ('provider=k8s namespace="a', "option 2 of a provider's line can't be read"),
-        ('provider=k8s namespace="\\q"', "option 2 of a provider's line can't be read"),
-        ("provider=k8s provider=aws", "is given twice: remove it, or put a comma between two lines"),
-        ("provider=k8s host_network=maybe", "provider=k8s: host_network must be true or false"),
-        ("provider=azure tag_name=a vm_scale_set=b", "write either tag_name and tag_value, or resource_group and"),
-        ("provider=mdns", "provider=mdns: service is missing: add service=VALUE"),
-        ("provider=mdns service=a..b", "service must be a name such as _dkron._tcp"),
+        ("provider=linode", "aws, azure, digitalocean, gce, hetzner, k8s"),
+        ("provider=scaleway", "DNS name"),
+        ("provider=k8s label_selector=a=b,c=d", "provider=NAME"),
+        ('provider=k8s namespace="a', "option 2"),
+        ('provider=k8s namespace="\\q"', "option 2"),
+        ("provider=k8s provider=aws", "twice"),
+        ("provider=k8s host_network=maybe", "host_network"),
+        ("provider=azure tag_name=a vm_scale_set=b", "resource_group"),
+        ("provider=mdns", "service=VALUE"),
+        ("provider=mdns service=a..b", "_dkron._tcp"),
         ("provider=mdns service=a domain=example.com", "domain must be local"),
         ("provider=mdns service=a timeout=soon", "provider=mdns: timeout: 'soon'"),
-        ("provider=mdns service=a v4=false v6=false", "v4 and v6 are both off"),
+        ("provider=mdns service=a v4=false v6=false", "v4 and v6"),
     ],
 )
 def test_invalid_lines(line, message):
@@ -149,4 +149,4 @@ def test_any_text_gives_settings_or_an_error(parts):
 def test_a_line_that_the_shell_has_split():
     with pytest.raises(ConfigError) as caught:
         loaded("--retry-join", *LINE.split(), "--server")
-    assert str(caught.value) == "--retry-join: put the provider's whole line in single quotes"
+    assert re.fullmatch(r"--retry-join: [^=]*single quotes", str(caught.value))

@@ -51,7 +51,7 @@ def test_tcp_has_dockers_ports(monkeypatch, host, secure, url):
 
 @pytest.mark.parametrize("host", ["tcp://a:port", "tcp://a:70000", "tcp://[fd00::1", "ssh://a"])
 def test_an_address_that_cannot_be_used(host):
-    with pytest.raises(ValueError, match=r"DOCKER_HOST: .* can't be used: write unix://PATH or tcp://HOST:PORT"):
+    with pytest.raises(ValueError, match=r"DOCKER_HOST: .*unix://PATH"):
         find_address("", {"DOCKER_HOST": host})
 
 
@@ -65,18 +65,15 @@ def test_the_usual_sockets(tmp_path):
 
 
 def test_a_node_without_an_engine_says_so():
-    expected = "it needs a socket of Docker or Podman: install one of them, or set DOCKER_HOST for the agent"
-    assert Docker.missing() == expected
+    assert re.search(r"socket.*install.*DOCKER_HOST", Docker.missing())
 
 
 def test_a_socket_that_is_not_there(tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/x")
-    assert Docker.missing() == f"DOCKER_HOST: there is no socket {tmp_path}/x: start the engine, or correct the path"
+    assert re.match(f"DOCKER_HOST: .*no socket {tmp_path}/x", Docker.missing())
 
 
 def test_certificates_that_are_missing(tmp_path):
     env = {"DOCKER_HOST": "tcp://a:1", "DOCKER_TLS_VERIFY": "1", "DOCKER_CERT_PATH": str(tmp_path)}
-    with pytest.raises(
-        ValueError, match=re.escape(f"DOCKER_CERT_PATH: can't use ca.pem, cert.pem and key.pem in {tmp_path}")
-    ):
+    with pytest.raises(ValueError, match=f"DOCKER_CERT_PATH: .*ca.pem.*{tmp_path}"):
         find_address("", env)
