@@ -79,11 +79,8 @@ class Executors:
         for name, executor in self._installed.items():
             if executor.missing and executor != before.get(name):
                 log.debug("this node can't run %s: %s", name, executor.missing)
-        self._once_runnable = {
-            name
-            for name in self._once_runnable.union(self.runnable)
-            if name in self._installed and self._is_allowed(name)
-        }
+        names = self._once_runnable.union(self.runnable) & self._installed.keys()
+        self._once_runnable = set(filter(self._is_allowed, names))
         return self._installed != before
 
 

@@ -36,10 +36,8 @@ async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
     for name, job in (await _load_records(store, keys, keys.job)).items():
         for reference in references(job.value):
             jobs_by_reference.setdefault(reference, []).append(name)
-    calendars, channels = (
-        await _load_records(store, keys, keys.calendar),
-        await _load_records(store, keys, keys.of(CHANNELS)),
-    )
+    calendars = await _load_records(store, keys, keys.calendar)
+    channels = await _load_records(store, keys, keys.of(CHANNELS))
     return Provisions(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
         channels=channels,

@@ -190,9 +190,9 @@ def _log_items(items: Sequence[_Item], describe: Callable[[_Item], tuple[str, st
 
 
 def _describe_progress(run: Execution, now: TimeNs) -> str:
-    return (
-        f"starting on {run.node}" if run.started is None else f"running on {run.node} {_format_time(run.started, now)}"
-    )
+    if run.started is None:
+        return f"starting on {run.node}"
+    return f"running on {run.node} {_format_time(run.started, now)}"
 
 
 def _describe_wait(run: Execution, now: TimeNs) -> str:

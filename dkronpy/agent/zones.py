@@ -129,11 +129,9 @@ class ZoneKeeper:
         record = self._mirror.zone
         if record is None or is_same_clock(name, record.name):
             return []
-        cluster_zone = record.name
-        fix = f"restart it with TZ={cluster_zone}, or move these jobs with dkron settings set --timezone {name}"
-        return [
-            f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {cluster_zone}: {fix}"
-        ]
+        stored = record.name
+        fix = f"restart it with TZ={stored}, or move these jobs with dkron settings set --timezone {name}"
+        return [f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {stored}: {fix}"]
 
     def _other_servers(self) -> list[Member]:
         return [node for node in self._nodes() if node.name != self._name and node.is_server]

@@ -46,9 +46,8 @@ def _create_executor(dispatch: Order) -> AnyExecutor:
     if options is None:
         raise Failed("; ".join(f"{field}: {message}" for field, message in problems))
     if dispatch.secrets:
-        values = {
-            name: _fill_in_secrets(value, dispatch.secrets) for name, value in msgspec.structs.asdict(options).items()
-        }
+        fields = msgspec.structs.asdict(options)
+        values = {name: _fill_in_secrets(value, dispatch.secrets) for name, value in fields.items()}
         try:
             options = msgspec.structs.replace(options, **values)
         except ValueError as error:

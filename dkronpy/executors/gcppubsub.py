@@ -85,12 +85,9 @@ def said(error: aiohttp.ClientResponseError) -> str:
         response = msgspec.json.decode(body, type=_GoogleErrorResponse)
     except msgspec.DecodeError:
         return f"{error.status} {reason}"
-    message = (
-        response.error.message
-        if isinstance(response.error, _GoogleError)
-        else response.error_description or response.error
-    )
-    return f"{error.status} {message or reason}"
+    if isinstance(response.error, _GoogleError):
+        return f"{error.status} {response.error.message or reason}"
+    return f"{error.status} {response.error_description or response.error or reason}"
 
 
 # ---- The executor and its options.

@@ -63,17 +63,15 @@ def described(options: type[Options]) -> tuple[Option, ...]:
     def depth(field: msgspec.structs.FieldInfo) -> int:
         return sum(field.name in base.__struct_fields__ for base in classes)
 
-    return tuple(
-        _describe_field(field, hints[field.name]) for field in sorted(msgspec.structs.fields(options), key=depth)
-    )
+    fields = sorted(msgspec.structs.fields(options), key=depth)
+    return tuple(_describe_field(field, hints[field.name]) for field in fields)
 
 
 def _describe_field(field: msgspec.structs.FieldInfo, hint: Any) -> Option:
     base_type, *metadata = get_args(hint) if get_origin(hint) is Annotated else (hint,)
     choices = cast("tuple[str, ...]", get_args(base_type)) if get_origin(base_type) is Literal else ()
-    type = next((item for item in metadata if isinstance(item, OptionType)), None) or _OPTION_TYPES.get(
-        str if choices else base_type
-    )
+    declared = next((item for item in metadata if isinstance(item, OptionType)), None)
+    type = declared or _OPTION_TYPES.get(str if choices else base_type)
     if type is None:
         raise TypeError(f"option {field.name} can't have the type {base_type}: see dkronpy.plugins.options")
     description = next((item for item in metadata if isinstance(item, str) and not isinstance(item, OptionType)), "")

@@ -52,7 +52,7 @@ def locate(program: str, env: dict[str, str]) -> str:
     if path := next(filter(is_program, places(program, env)), ""):
         return path
     hint = "to run a shell command line, set shell to true"
-    raise NotStartedError(f"command not found: {_quote_program(program)} is in no directory of PATH; {hint}", 127)
+    raise NotStartedError(f"command not found: {_quote(program)} is in no directory of PATH; {hint}", 127)
 
 
 def explain(error: Exception, program: str) -> NotStartedError:
@@ -62,22 +62,18 @@ def explain(error: Exception, program: str) -> NotStartedError:
     reason = error.strerror or str(error)
     match error.errno:
         case errno.ENOENT if os.path.exists(program):
-            return NotStartedError(
-                f"can't execute {_quote_program(program)}: the interpreter in its #! line is missing", 126
-            )
+            return NotStartedError(f"can't execute {_quote(program)}: the interpreter in its #! line is missing", 126)
         case errno.ENOENT | errno.ENOTDIR:
-            return NotStartedError(f"command not found: {_quote_program(program)}", 127)
+            return NotStartedError(f"command not found: {_quote(program)}", 127)
         case errno.ENOEXEC:
-            return NotStartedError(
-                f"can't execute {_quote_program(program)}: add a #! line to it, or set shell to true", 126
-            )
+            return NotStartedError(f"can't execute {_quote(program)}: add a #! line to it, or set shell to true", 126)
         case errno.EACCES | errno.EISDIR | errno.E2BIG | errno.ETXTBSY:
-            return NotStartedError(f"can't execute {_quote_program(program)}: {reason}", 126)
+            return NotStartedError(f"can't execute {_quote(program)}: {reason}", 126)
         case _:
             return NotStartedError(f"can't start the command: {reason}")
 
 
-def _quote_program(program: str) -> str:
+def _quote(program: str) -> str:
     return repr(program if len(program) <= 100 else program[:100] + "…")
 
 

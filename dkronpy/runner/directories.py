@@ -85,9 +85,8 @@ class Directories:
         """Delete a job's directories, except for the newest and the names `in_use`. This may take long, so don't call
         it in the event loop."""
         try:
-            runs = sorted(
-                filter(_EXECUTION_DIRECTORY_PATTERN.fullmatch, os.listdir(self.of_job(job))), key=_chronological_key
-            )
+            names = os.listdir(self.of_job(job))
+            runs = sorted(filter(_EXECUTION_DIRECTORY_PATTERN.fullmatch, names), key=_chronological_key)
         except FileNotFoundError:
             return
         except OSError as error:
@@ -107,9 +106,8 @@ def read_return_data(directory: Path) -> tuple[str, str]:
             text = _read_regular_file(directory, name)
             if text is None:
                 continue
-            encoded = msgspec.json.encode(
-                msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decoded(text))
-            )
+            value = msgspec.json.decode(text) if name.endswith(".json") else _parse_yaml(decoded(text))
+            encoded = msgspec.json.encode(value)
         except OSError as error:
             return "", f"{name} can't be read: {error.strerror}"
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues

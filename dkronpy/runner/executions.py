@@ -267,9 +267,9 @@ class Executions(Listener):
             unable=unable,
         )
         # The next runner can read return data from its file again, but couldn't mask the secrets in it.
-        journaled_data = data if output.mask is not None else ""
+        masked_data = data if output.mask is not None else ""
         execution.finished = Finished(
-            execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=journaled_data)
+            execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=masked_data)
         )
         self._record(execution.finished)
         self._emit(execution.ended)

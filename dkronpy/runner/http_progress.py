@@ -104,10 +104,8 @@ class Progress:
         connect_error = f"no connection to {_format_endpoint(first_hop)}: Connection timed out"
         if not self._new_sockets:
             return f"the name server did not answer for {first_hop.host}", connect_error
-        return (
-            f"{'the proxy ' if self._proxy else ''}{_format_endpoint(first_hop)} did not take the connection",
-            connect_error,
-        )
+        prefix = "the proxy " if self._proxy else ""
+        return f"{prefix}{_format_endpoint(first_hop)} did not take the connection", connect_error
 
     def _format_received(self) -> str:
         assert self._response is not None

@@ -165,11 +165,9 @@ class Runner:
         """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
         self._events.append(event)
         now = self._loop.time()
-        due = (
-            max(now, self._flushed_at + _MAX_RESULT_DELAY_SECONDS)
-            if isinstance(event, Ended)
-            else now + _MAX_EVENT_DELAY_SECONDS
-        )
+        due = now + _MAX_EVENT_DELAY_SECONDS
+        if isinstance(event, Ended):
+            due = max(now, self._flushed_at + _MAX_RESULT_DELAY_SECONDS)
         if self._flush_timer is None or due < self._flush_timer.when():
             if self._flush_timer is not None:
                 self._flush_timer.cancel()

@@ -152,9 +152,8 @@ def with_secrets(dispatch: Order, config: _Config) -> tuple[Order, _Config]:
     if not dispatch.secrets or isinstance(config, HostedConfig):
         return dispatch, config
     secrets = dispatch.secrets
-    dispatch = msgspec.structs.replace(
-        dispatch, overrides={n: filled(text, secrets) for n, text in dispatch.overrides.items()}
-    )
+    overrides = {name: filled(text, secrets) for name, text in dispatch.overrides.items()}
+    dispatch = msgspec.structs.replace(dispatch, overrides=overrides)
     if isinstance(config, ShellConfig):
         env = {name: filled(text, secrets) for name, text in config.env.items()}
         return dispatch, msgspec.structs.replace(config, env=env)
@@ -163,9 +162,9 @@ def with_secrets(dispatch: Order, config: _Config) -> tuple[Order, _Config]:
     if not is_url_with_secrets(config.url):
         return dispatch, config
     url, forms = _fill_url(config.url, secrets)
-    dispatch = msgspec.structs.replace(
-        dispatch, secrets=secrets | {f"({index})": form for index, form in enumerate(forms)}
-    )
+    # The encoded forms must be masked too, so they are added as secrets with made-up names.
+    encoded = {f"({index})": form for index, form in enumerate(forms)}
+    dispatch = msgspec.structs.replace(dispatch, secrets=secrets | encoded)
     return dispatch, msgspec.structs.replace(config, url=url, written_url=config.url)
 
 
@@ -176,10 +175,8 @@ def _fill_url(template: str, secrets: Mapping[str, str]) -> tuple[str, list[str]
     escaped = {name: quote(value, safe=":") for name, value in values.items()}
     url = filled(_LOGIN_OR_VALUE_PATTERN.sub(lambda part: filled(part[0], escaped), template), values)
     try:
-        return http_url(url), [
-            *escaped.values(),
-            *(form for value in values.values() for form in _list_url_forms(value)),
-        ]
+        forms = [form for value in values.values() for form in _list_url_forms(value)]
+        return http_url(url), [*escaped.values(), *forms]
     except ValueError:  # its message has the URL
         fix = " or ".join(f"dkron secret set {name}" for name in values)
         raise ConfigError([("executor_config.url", f"is not a URL with its secrets: correct it with {fix}")]) from None
@@ -202,10 +199,10 @@ def lock(secrets: Sequence[str]) -> tuple[bytes, str]:
 
 def unlocked(ciphertext: bytes, key: str | None) -> Mask | None:
     """Decrypt secrets, and return the mask that hides them. Return None if the key is missing or wrong."""
+    if key is None:
+        return None
     try:
-        return (
-            None if key is None else Mask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
-        )
+        return Mask((*msgspec.json.decode(_xor_keystream(ciphertext, key), type=list[str]), key))
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
 

@@ -120,11 +120,9 @@ class Launcher:
         self, config: ShellConfig, dispatch: Order, login: Login, mark: str, output: SpoolOutput
     ) -> process.Child:
         """Start the command, with `mark` in its environment to identify its processes. Raises NotStartedError."""
-        env, cwd, preferred = (
-            environment(config, dispatch, self._base_env, login.variables, time.time_ns()),
-            config.cwd,
-            "",
-        )
+        env = environment(config, dispatch, self._base_env, login.variables, time.time_ns())
+        cwd = config.cwd
+        preferred = ""
         if config.run_dir:
             directory = self._make_directory(dispatch, login.account, output if config.output_file else None)
             variables = given(config, dispatch)
@@ -142,11 +140,9 @@ class Launcher:
             if not config.cwd:  # except for the run's directory, which the user can't reach by its path
                 command.enter(cwd, "", env)
                 start = start._replace(cwd="")
-            return (
-                _spawn_via_script(start._replace(account=None), self._base_env, login.account)
-                if may_hang
-                else _spawn_as_user(start)
-            )
+            if may_hang:
+                return _spawn_via_script(start._replace(account=None), self._base_env, login.account)
+            return _spawn_as_user(start)
         finally:
             os.chdir("/")
 

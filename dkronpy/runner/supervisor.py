@@ -148,7 +148,7 @@ class Supervisor:
         pid = child.main.pid
         self._children[pid] = execution
         execution.pipe = child.pipe
-        self._listener.started(execution, self._make_spawn_record(execution, time.time_ns(), child.main, child.inode))
+        self._listener.started(execution, self._make_spawned(execution, time.time_ns(), child.main, child.inode))
         self._watch(execution)
 
     def adopt(self, execution: LocalExecution, same_boot: bool) -> None:
@@ -158,7 +158,7 @@ class Supervisor:
             # The runner died just before it started the process, or before it recorded the start.
             main = process.find_main_process(self._mark(execution))
             if main is not None and (inode := process.output_pipe(main.pid)) is not None:
-                spawned = self._make_spawn_record(execution, execution.accepted.at, main, inode)
+                spawned = self._make_spawned(execution, execution.accepted.at, main, inode)
                 self._listener.started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
             self._listener.finished(execution, State.LOST, None, self._lost_error)
@@ -240,9 +240,7 @@ class Supervisor:
         """Return the value of the environment variable that identifies the execution's processes."""
         return f"{self._spool_id}-{execution.id}"
 
-    def _make_spawn_record(
-        self, execution: LocalExecution, at: TimeNs, main: process.MainProcess, pipe: int
-    ) -> Spawned:
+    def _make_spawned(self, execution: LocalExecution, at: TimeNs, main: process.MainProcess, pipe: int) -> Spawned:
         timeout = execution.accepted.timeout
         deadline = time.monotonic_ns() + timeout if timeout else 0
         return Spawned(execution.id, at, main, pipe, deadline)
@@ -315,7 +313,7 @@ class Supervisor:
 
     def _kill(self, execution: LocalExecution) -> None:
         if execution.exited is not None:
-            self._wait_for_process_tree(execution)
+            self._wait_for_tree(execution)
         elif execution.main is not None:
             self._track_pids(execution, process.kill_family(execution.main, self._mark(execution)))
 
@@ -349,9 +347,9 @@ class Supervisor:
         if execution.stopping is None:
             self._drain_and_finish(execution)
         else:
-            self._wait_for_process_tree(execution)
+            self._wait_for_tree(execution)
 
-    def _wait_for_process_tree(self, execution: LocalExecution) -> None:
+    def _wait_for_tree(self, execution: LocalExecution) -> None:
         """Let the remaining processes of a stopped execution run until its grace period ends, and then kill them."""
         main, stopping, exited = execution.main, execution.stopping, execution.exited
         if main is None or stopping is None or exited is None:
@@ -364,9 +362,7 @@ class Supervisor:
             member.alive or member.parent == own_pid for member in process.family(process.processes(), main, mark)
         ):
             self._cancel_timer(execution)
-            execution.timer = self._loop.call_later(
-                _STOP_CHECK_INTERVAL_SECONDS, self._wait_for_process_tree, execution
-            )
+            execution.timer = self._loop.call_later(_STOP_CHECK_INTERVAL_SECONDS, self._wait_for_tree, execution)
         else:
             self._drain_and_finish(execution)
 

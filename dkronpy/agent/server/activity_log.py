@@ -110,9 +110,8 @@ class ActivityLog:
     def _load_pending(self) -> None:
         """Load the events that were pending when this server stopped."""
         try:
-            self._pending.extendleft(
-                reversed(msgspec.json.decode(self._pending_file.read_bytes(), type=list[_PendingEvent]))
-            )
+            saved = msgspec.json.decode(self._pending_file.read_bytes(), type=list[_PendingEvent])
+            self._pending.extendleft(reversed(saved))
             self._pending_file.unlink()
         except FileNotFoundError:
             pass  # there were none

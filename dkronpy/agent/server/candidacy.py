@@ -88,9 +88,8 @@ class Candidacy:
             dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
         )
         voters = self._voters()
-        return Election(
-            self._name, connections, self.servers, self._expected_servers if voters is None else len(voters)
-        )
+        expected = self._expected_servers if voters is None else len(voters)
+        return Election(self._name, connections, self.servers, expected)
 
     def restart(self) -> None:
         """Drop the lead, as a crash would, and take part again."""

@@ -14,7 +14,7 @@ from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 
-_COMPARISON_TIMEOUT_SECONDS: Final = 1.0
+_CHECK_TIMEOUT_SECONDS: Final = 1.0
 """The leader schedules nothing while `check` waits for the other servers, so this is short."""
 
 
@@ -42,7 +42,7 @@ class ServerClock:
         """Compare the clocks if there is no recent result, or with `force` in any case. Then return `fault()`."""
         if force or not self.offsets.known(time.monotonic()):
             await compare_once(
-                self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, _COMPARISON_TIMEOUT_SECONDS
+                self.dialer, self.name, self.rpc_keys, self.servers, self.offsets, _CHECK_TIMEOUT_SECONDS
             )
         return self.fault()
 

@@ -110,6 +110,7 @@ class Server:
             begin=self._begin_term,
             claims=claims,
         )
+        # Features, such as alerts, only reach the server through this object.
         host = Host(
             settings=settings,
             store=storage.store,
@@ -138,9 +139,8 @@ class Server:
         )
         self.features = host.build(features)
         # A feature can put all scheduling on hold, as a standby cluster does.
-        self._holder: Holder = next(
-            (feature.holder for feature in self.features if feature.holder is not None), Holder()
-        )
+        holders = (feature.holder for feature in self.features if feature.holder is not None)
+        self._holder: Holder = next(holders, Holder())
         risks = ServerRisks(
             host, storage.store, self.replication, storage.audit_archive, self._zone, self._clock.offsets
         )
@@ -182,6 +182,7 @@ class Server:
     # ---- Reactions to changes of the embedded store.
 
     def _on_store_reviewed(self) -> None:
+        """React after the replication has checked the other servers, which may bar this server from leading."""
         assert self.replication is not None, "only an embedded store is reviewed"
         self._publish_tags()
         if self.replication.barred:
@@ -192,6 +193,7 @@ class Server:
         self.candidacy.restart()
 
     def _on_store_grown(self) -> None:
+        """React after this server's private store has become a store that other servers can share."""
         self._storage.update_transaction_limit()
         self.candidacy.begin_elections(self._dialer, self._rpc_keys)
 

@@ -31,9 +31,8 @@ async def find(lookup: Lookup) -> list[Endpoint]:
             endpoint_url=lookup["endpoint"] or None,
             config=AioConfig(retries={"total_max_attempts": 1}),
         ) as client:
-            return [
-                Endpoint(host) async for host in (_list_task_hosts if is_ecs else _list_instance_hosts)(client, lookup)
-            ]
+            list_hosts = _list_task_hosts if is_ecs else _list_instance_hosts
+            return [Endpoint(host) async for host in list_hosts(client, lookup)]
     except NoCredentialsError as error:
         raise DiscoveryError(
             "there are no credentials: give the machine a role, or add access_key_id and secret_access_key"

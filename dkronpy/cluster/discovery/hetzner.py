@@ -53,14 +53,10 @@ async def find(lookup: Lookup) -> list[Endpoint]:
     if not token:
         raise DiscoveryError("there is no token: add api_token, or set HCLOUD_TOKEN")
     endpoints: list[Endpoint] = []
+    query = {"label_selector": lookup["label_selector"], "status": "running", "per_page": "50"}
     page_number: int | None = 1
     while page_number:
-        query = {
-            "label_selector": lookup["label_selector"],
-            "status": "running",
-            "per_page": "50",
-            "page": str(page_number),
-        }
+        query["page"] = str(page_number)
         fix = "check api_token and label_selector"
         page = await fetch(f"{API}/servers", _CloudServers, fix=fix, token=token, query=query)
         servers = (server for server in page.servers if lookup["location"] in ("", server.location_name))

@@ -36,9 +36,8 @@ def entries(text: str) -> list[str]:
     quotes a line and doubles the quotes in it. Docker may leave quotes around a variable's whole value."""
     if text[:1] == text[-1:] == '"' and not re.match(rf"{_CSV_FIELD_PATTERN}\s*(,|\Z)", text):
         text = text[1:-1]
-    return [
-        match[0] if match["csv"] is None else match["csv"].replace('""', '"') for match in _ENTRY_PATTERN.finditer(text)
-    ]
+    matches = _ENTRY_PATTERN.finditer(text)
+    return [match[0] if match["csv"] is None else match["csv"].replace('""', '"') for match in matches]
 
 
 def parse_line(line: str) -> Lookup:

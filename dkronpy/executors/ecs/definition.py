@@ -24,12 +24,8 @@ async def task_definition(aws: Aws, options: EcsOptions, retry_seconds: float) -
     containers: list[Json] = body["containerDefinitions"]
     unlogged = [container for container in containers if options.log_group and "logConfiguration" not in container]
     for container in unlogged:
-        log_options = {
-            "awslogs-group": options.log_group,
-            "awslogs-region": aws.region,
-            "awslogs-stream-prefix": "dkron",
-        }
-        container["logConfiguration"] = {"logDriver": "awslogs", "options": log_options}
+        awslogs = {"awslogs-group": options.log_group, "awslogs-region": aws.region, "awslogs-stream-prefix": "dkron"}
+        container["logConfiguration"] = {"logDriver": "awslogs", "options": awslogs}
     digest = hashlib.sha256(msgspec.json.encode(body, enc_hook=str, order="sorted")).hexdigest()
     containers[0]["dockerLabels"] = {**containers[0].get("dockerLabels", {}), _DIGEST_LABEL: digest}
     try:
@@ -46,9 +42,8 @@ async def task_definition(aws: Aws, options: EcsOptions, retry_seconds: float) -
 
 
 async def _fetch_definition(aws: Aws, name: str, retry_seconds: float) -> Json:
-    return (await aws.call("ecs:DescribeTaskDefinition", {"taskDefinition": name}, retry_seconds=retry_seconds))[
-        "taskDefinition"
-    ]
+    response = await aws.call("ecs:DescribeTaskDefinition", {"taskDefinition": name}, retry_seconds=retry_seconds)
+    return response["taskDefinition"]
 
 
 async def _create_log_group(aws: Aws, name: str, retry_seconds: float) -> None:
@@ -63,9 +58,8 @@ def _normalize(value: Any, shape: Any, path: str) -> Any:
     """Convert a value so that it fits botocore's schema, `shape`. Definitions that were written for Go programs or
     copied from AWS's console may have names in any case, nulls, and read-only fields."""
     if shape.type_name == "list" and isinstance(value, list):
-        return [
-            _normalize(item, shape.member, f"{path}[{index}]") for index, item in enumerate(cast("list[Any]", value))
-        ]
+        items = cast("list[Any]", value)
+        return [_normalize(item, shape.member, f"{path}[{index}]") for index, item in enumerate(items)]
     if shape.type_name == "map" and isinstance(value, dict):
         return {key: _normalize(item, shape.value, f"{path}.{key}") for key, item in cast("Json", value).items()}
     if shape.type_name == "structure" and isinstance(value, dict):

@@ -166,9 +166,8 @@ class EcsRun:
                 page = await self._aws.call("ecs:ListTasks", request, retry_seconds=0)
                 for task in await self._describe_tasks(page["taskArns"], 0) if page["taskArns"] else ():
                     owner: str = task.get("startedBy", "")
-                    if owner.startswith(f"{_OWNER_PREFIX}{this_run().spool}-") and is_gone(
-                        owner.removeprefix(_OWNER_PREFIX)
-                    ):
+                    is_from_this_node = owner.startswith(f"{_OWNER_PREFIX}{this_run().spool}-")
+                    if is_from_this_node and is_gone(owner.removeprefix(_OWNER_PREFIX)):
                         await self._stop_task(task["taskArn"], "the process of its run is gone", 0)
                         print(f"dkron: stopped the task {task['taskArn']}, which an earlier run has left behind")
                 if not page.get("nextToken"):

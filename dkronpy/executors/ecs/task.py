@@ -17,9 +17,8 @@ def run_request(options: EcsOptions, context: Context, definition: Json) -> Json
     container = _find_main_container(options, definition)
     override: Json = {"name": container["name"], "environment": _build_environment(options, context, container)}
     if options.overrides:
-        override["command"] = (
-            [*_shell_prefix(container), *options.overrides] if options.shell else list(options.overrides)
-        )
+        prefix = _shell_prefix(container) if options.shell else ()
+        override["command"] = [*prefix, *options.overrides]
     request: Json = {
         "cluster": options.cluster,
         "taskDefinition": definition["taskDefinitionArn"],

@@ -164,11 +164,9 @@ class Following:
         try:
             async with asyncio.TaskGroup() as tasks:
                 renewing = tasks.create_task(self._renew_deadline())
+                selector = f"job-name={self._name}"
                 watching = self._client.watch(
-                    self._pods_path,
-                    f"job-name={self._name}",
-                    retry_seconds=LEASE,
-                    refresh_seconds=self._refresh_seconds,
+                    self._pods_path, selector, retry_seconds=LEASE, refresh_seconds=self._refresh_seconds
                 )
                 async with aclosing(watching):
                     ends = (end async for update in watching if (end := await self._on_pods(update, copy)) is not None)

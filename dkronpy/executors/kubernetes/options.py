@@ -52,9 +52,8 @@ def read_template(text: str) -> Template:
         raise ValueError("spec.activeDeadlineSeconds: must be a whole number from 1")
     template = object_at(spec, "template")
     pod = _parse_pod_spec(object_at(template, "spec"), "spec.template.spec.containers")
-    return Template(
-        _filter_metadata(metadata), _filter_metadata(object_at(template, "metadata")), pod, namespace, deadline
-    )
+    pod_metadata = object_at(template, "metadata")
+    return Template(_filter_metadata(metadata), _filter_metadata(pod_metadata), pod, namespace, deadline)
 
 
 def _parse_pod_spec(spec: Object, path: str) -> Object:

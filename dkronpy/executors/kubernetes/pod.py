@@ -96,9 +96,8 @@ def trouble(pod: Object) -> Trouble | None:
         reason = waiting.get("reason") or ""
         if reason in _IMAGE_REASONS:
             image = next((item["image"] for item in list_container_specs(pod) if item["name"] == name), "")
-            return Trouble(
-                f"the image {image} can't be pulled: {_describe(waiting)}", reason in _PERMANENT_IMAGE_REASONS
-            )
+            is_permanent = reason in _PERMANENT_IMAGE_REASONS
+            return Trouble(f"the image {image} can't be pulled: {_describe(waiting)}", is_permanent)
         if reason not in _NORMAL_WAITING_REASONS:
             return Trouble(f"container {name} can't start: {_describe(waiting)}")
     return None
@@ -139,9 +138,8 @@ def end_of_job(job: Object) -> End | None:
 
 def disruption(pod: Object) -> str:
     """Return why Kubernetes removes a pod, "" if it doesn't say so."""
-    return next(
-        (_describe(condition) for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"), ""
-    )
+    disruptions = [condition for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"]
+    return _describe(disruptions[0]) if disruptions else ""
 
 
 def _conditions(pod_or_job: Object) -> Iterable[Object]:
@@ -180,9 +178,9 @@ class Position:
         """Return the query parameters for continuing the log. The API only accepts whole seconds, so the response will
         begin with lines that have already been read."""
         self._to_skip = self._count
-        return (
-            {"sinceTime": rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)} if self._last_timestamp else {}
-        )
+        if not self._last_timestamp:
+            return {}
+        return {"sinceTime": rfc3339(_parse_time(self._last_timestamp) // SECOND * SECOND)}
 
     def new(self, line: bytes) -> bytes | None:
         """Return a line without its timestamp, or None if the line has been read before."""

@@ -65,9 +65,8 @@ class Command(asyncssh.SSHClientSession[bytes]):
         """Start the command. Without `shell`, the server may ignore the variables. Raises Failed."""
         script, ssh_env = b"", [f"{name}={value}" for name, value in env.items()]
         if shell:
-            exports = "".join(
-                f"export {name}={shlex.quote(env[name])}\n" for name in env if _VARIABLE_NAME_PATTERN.fullmatch(name)
-            )
+            names = filter(_VARIABLE_NAME_PATTERN.fullmatch, env)
+            exports = "".join(f"export {name}={shlex.quote(env[name])}\n" for name in names)
             script = f"{_SCRIPT_PROLOGUE}{exports}{command}\n".encode()
             command, ssh_env = _BOOTSTRAP_COMMAND.format(size=len(script)), None
         else:
@@ -123,9 +122,8 @@ class Command(asyncssh.SSHClientSession[bytes]):
         try:
             group = await asyncio.wait_for(asyncio.shield(self._group), _QUIET_PERIOD_SECONDS)
             if group:
-                await self._connection.run(
-                    _STOP_COMMAND.format(group=group, tries=round(grace * _STOP_CHECKS_PER_SECOND))
-                )
+                tries = round(grace * _STOP_CHECKS_PER_SECOND)
+                await self._connection.run(_STOP_COMMAND.format(group=group, tries=tries))
             return bool(group)
         except (TimeoutError, asyncssh.ChannelOpenError):
             return False
@@ -144,11 +142,8 @@ class Command(asyncssh.SSHClientSession[bytes]):
             self._finished.set()
 
     def data_received(self, data: bytes, datatype: int | None) -> None:
-        if (
-            datatype == asyncssh.EXTENDED_DATA_STDERR
-            and not self._group.done()
-            and (match := _GROUP_PATTERN.search(data))
-        ):
+        is_stderr = datatype == asyncssh.EXTENDED_DATA_STDERR
+        if is_stderr and not self._group.done() and (match := _GROUP_PATTERN.search(data)):
             self._group.set_result(int(match[1]))
             data = data[: match.start()] + data[match.end() :]
         self._output_bytes += len(data)

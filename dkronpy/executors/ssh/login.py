@@ -153,7 +153,6 @@ class _SshLoginClient(_HostKeyVerifier):
         if tried_password and self._offers_passwords:
             reasons.append("rejects the password: check password and the user's name")
         elif tried_password:
-            reasons.append(
-                "takes no passwords: write key" if self._offers_keys and not tried_keys else "takes no passwords"
-            )
+            hint = ": write key" if self._offers_keys and not tried_keys else ""
+            reasons.append(f"takes no passwords{hint}")
         return f"{address} {'; it '.join(reasons)}"

@@ -39,9 +39,8 @@ def passed_on() -> Generator[None]:
     try:
         for number in range(permitted.bit_length()):
             if permitted >> number & 1:
-                _raise_on_error(
-                    _libc.prctl(_PR_CAP_AMBIENT, *map(ctypes.c_ulong, (_PR_CAP_AMBIENT_RAISE, number, 0, 0)))
-                )
+                arguments = map(ctypes.c_ulong, (_PR_CAP_AMBIENT_RAISE, number, 0, 0))
+                _raise_on_error(_libc.prctl(_PR_CAP_AMBIENT, *arguments))
         yield
     finally:
         withhold()

@@ -38,11 +38,9 @@ async def log_in(config: ShellConfig) -> Login:
     """Look up the user of a command, for at most the job's timeout. Raises NotStartedError."""
     try:
         async with asyncio.timeout(config.timeout / SECOND or None):
-            return await (
-                _LOOKUP_THREADS.ask(_look_up_su, config.user, config.group)
-                if config.user
-                else _LOOKUP_THREADS.ask(_look_up_self)
-            )
+            if config.user:
+                return await _LOOKUP_THREADS.ask(_look_up_su, config.user, config.group)
+            return await _LOOKUP_THREADS.ask(_look_up_self)
     except TimeoutError:
         limit = format_duration(config.timeout)
         raise NotStartedError(f"the user database of this node did not answer within {limit}") from None

@@ -51,9 +51,7 @@ _Result = TypeVar("_Result")
 
 class KubernetesDriver(Driver):
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        return asyncio.run(
-            _run_for_each(subjects, _observe, lambda job, error: Observation(job, problem=_explain_error(error)))
-        )
+        return asyncio.run(_run_all(subjects, _observe, lambda job, error: Observation(job, problem=_explain(error))))
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         fix = "save the output of `kubectl get cronjobs,jobs -o json`"
@@ -70,13 +68,11 @@ class KubernetesDriver(Driver):
         return [observation for observation in observations if observation is not None]
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return asyncio.run(_run_for_each(subjects, _check_resume if active else _check_suspend, _to_failure))
+        return asyncio.run(_run_all(subjects, _check_resume if active else _check_suspend, _to_failure))
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
         step = _resume if active else _suspend
-        return asyncio.run(
-            _run_for_each(subjects, step, lambda job, error: Switched(job, waiting=_explain_error(error)))
-        )
+        return asyncio.run(_run_all(subjects, step, lambda job, error: Switched(job, waiting=_explain(error))))
 
 
 DRIVER: Final = KubernetesDriver()
@@ -84,7 +80,7 @@ DRIVER: Final = KubernetesDriver()
 # ---- Asks the API server.
 
 
-async def _run_for_each(
+async def _run_all(
     subjects: Sequence[Subject],
     step: Callable[[CronJobsApi, Subject], Awaitable[_Result]],
     on_error: Callable[[str, Exception], _Result],
@@ -97,10 +93,8 @@ async def _run_for_each(
         namespaces = [subject.counterpart.place or access.namespace for subject in subjects]
     except _EXPECTED_ERRORS as error:
         return [on_error(subject.job.name, error) for subject in subjects]
-    deadline, slots = (
-        asyncio.get_running_loop().time() + _CALL_TIMEOUT_SECONDS,
-        asyncio.Semaphore(_MAX_CONCURRENT_CRON_JOBS),
-    )
+    deadline = asyncio.get_running_loop().time() + _CALL_TIMEOUT_SECONDS
+    slots = asyncio.Semaphore(_MAX_CONCURRENT_CRON_JOBS)
 
     async def run_step(api: CronJobsApi, subject: Subject) -> _Result:
         try:
@@ -117,7 +111,7 @@ async def _run_for_each(
         return await asyncio.gather(*map(run_step, (apis[namespace] for namespace in namespaces), subjects))
 
 
-def _explain_error(error: Exception) -> str:
+def _explain(error: Exception) -> str:
     if isinstance(error, msgspec.DecodeError):
         return f"the answer of Kubernetes is unexpected ({error}): check the address of the API server"
     fix = _FIXES_BY_STATUS.get(error.status) if isinstance(error, KubernetesError) else None
@@ -127,8 +121,8 @@ def _explain_error(error: Exception) -> str:
 def _to_failure(job: str, error: Exception) -> Switched:
     """Return the result for a failed request: try again later if the error is transient, and otherwise refuse."""
     if isinstance(error, KubernetesError) and (error.is_transient or error.status == HTTPStatus.CONFLICT):
-        return Switched(job, waiting=_explain_error(error))
-    return Switched(job, refused=_explain_error(error))
+        return Switched(job, waiting=_explain(error))
+    return Switched(job, refused=_explain(error))
 
 
 # ---- Reads the past runs of a CronJob.
@@ -174,9 +168,8 @@ def _observe_saved(
     if not own_jobs:
         return None
     oldest = min(job.fire or job.run.started for job in own_jobs)
-    return observation_of(
-        replace(subject, since=max(subject.since, oldest - 1)), CronJob.guessed(subject), own_jobs, until
-    )
+    subject = replace(subject, since=max(subject.since, oldest - 1))
+    return observation_of(subject, CronJob.guessed(subject), own_jobs, until)
 
 
 # ---- Suspends and resumes a CronJob.
@@ -190,9 +183,8 @@ async def _check_suspend(api: CronJobsApi, subject: Subject) -> Switched:
     now = time.time_ns()
     if not cron_job.spec.suspend:
         await api.set_suspended(cron_job, now, suspend=True, dry_run=True)
-    return Switched(
-        job, waiting=_describe_running_job(subject, jobs) or _describe_pending_fire(cron_job, jobs, now, now)
-    )
+    reason = _describe_running_job(subject, jobs) or _describe_pending_fire(cron_job, jobs, now, now)
+    return Switched(job, waiting=reason)
 
 
 async def _suspend(api: CronJobsApi, subject: Subject) -> Switched:
@@ -211,9 +203,8 @@ async def _suspend(api: CronJobsApi, subject: Subject) -> Switched:
             return _to_failure(job, error)
     last_fire, noticed_at = cron_job.last_fire(jobs), cron_job.switched + _CONTROLLER_LAG_NS
     next_fires = cron_job.fires(max(last_fire, subject.since), 1)
-    if api.listed < noticed_at + _CONTROLLER_LAG_NS and (
-        next_fires is None or any(fire <= noticed_at for fire in next_fires)
-    ):
+    may_fire = next_fires is None or any(fire <= noticed_at for fire in next_fires)
+    if may_fire and api.listed < noticed_at + _CONTROLLER_LAG_NS:
         return Switched(job, waiting="the controller may still start a Job")
     if in_flight := _describe_running_job(subject, jobs):
         return Switched(job, waiting=in_flight)
@@ -237,9 +228,9 @@ async def _resume(api: CronJobsApi, subject: Subject) -> Switched:
     if cron_job.spec.suspend:
         cutover_time = max(time.time_ns(), subject.since, cron_job.scheduled)
         try:
-            cron_job = await api.set_suspended(
-                await api.set_last_fire(cron_job, cutover_time), cutover_time, suspend=False
-            )
+            # The last fire is set first, so that the resumed CronJob doesn't repeat fires that dkronpy has run.
+            cron_job = await api.set_last_fire(cron_job, cutover_time)
+            cron_job = await api.set_suspended(cron_job, cutover_time, suspend=False)
         except KubernetesError as error:
             return _to_failure(subject.job.name, error)
     return Switched(subject.job.name, cut=max(cron_job.switched, subject.since))

@@ -99,9 +99,7 @@ def with_former_names(imported: Iterable[Mapped], stored: Iterable[Mapping[str, 
         if full_name := _full_name(job.document):
             name = full_name.partition("/")[2]
             base_name = name_for(prefix + name)
-            former = next(
-                (candidate for candidate in stored_names[full_name] if is_made_from(candidate, base_name)), ""
-            )
+            former = next((old for old in stored_names[full_name] if is_made_from(old, base_name)), "")
             result.append(renamed(job, former or names.new(name)))
         else:
             result.append(job)
@@ -144,11 +142,7 @@ def _convert_cron_job(draft: JobDraft, manifest: Object, names: Names, runtime: 
         for section in ("labels", "annotations")
         for key, value in object_at(metadata, section).items()
     }
-    fitting = {
-        key: value
-        for key, value in texts.items()
-        if 0 < len(key) <= _MAX_METADATA_CHARS and len(value) <= _MAX_METADATA_CHARS
-    }
+    fitting = {key: value for key, value in texts.items() if key and max(len(key), len(value)) <= _MAX_METADATA_CHARS}
     if texts != fitting:
         draft.note(
             ChangeKind.LEFT_OUT,
