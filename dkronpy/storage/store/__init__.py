@@ -1,1 +1,1 @@
-"""The key-value store that holds the cluster's state. `contract` defines what every store offers; each has a folder."""
+"""The key-value store that holds the cluster's state. `contract` defines its interface. Each backend has a folder."""

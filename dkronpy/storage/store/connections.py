@@ -1,4 +1,5 @@
-"""What the shared stores have in common: addresses, retries, failover, turns, and commits that finish."""
+"""Helpers for the stores that are reached over the network: address parsing, retries, failover, fair access for
+competing servers, and commits that survive cancellation. An endpoint is the address of one of a store's machines."""
 
 from __future__ import annotations
 
@@ -12,6 +13,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from dkronpy.storage.store.contract import StoreError, Unavailable
+from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, client_context
 
@@ -23,87 +25,88 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-# ---- Addresses and TLS files of a store's machines, as the settings give them.
+# ---- Endpoints and TLS files from the settings.
 
 
-def split_machines(access: StoreAccess, store: str, port: int) -> tuple[list[str], bool]:
-    """Return each machine as `host:port`, and whether to use TLS: if any of them was given as https, or there are files
-    for it. `store` is the store's name in messages, `port` its usual port. Raises ValueError, also if there is no
-    machine."""
+def split_machines(access: StoreAccess, store: str, default_port: int) -> tuple[list[str], bool]:
+    """Return each endpoint as `host:port`, and whether to use TLS, which an https URL or a TLS file turns on. `store`
+    is the store's name in messages. Raises ValueError if an endpoint is invalid or there is none."""
     if not access.machines:
         raise ValueError(f"{store} needs at least one address: write it as host:port")
-    split = [split_machine(machine, store, port) for machine in access.machines]
+    split = [split_machine(endpoint, store, default_port) for endpoint in access.machines]
     return [address for address, _ in split], any(tls for _, tls in split) or any(access.tls_files)
 
 
-def split_machine(machine: str, store: str, port: int) -> tuple[str, bool]:
-    """Return one machine as `host:port`, and whether it was given as https. Raises ValueError."""
-    scheme, separator, rest = machine.partition("://")
+def split_machine(endpoint: str, store: str, default_port: int) -> tuple[str, bool]:
+    """Return an endpoint as `host:port`, and whether it was written as an https URL. Raises ValueError."""
+    scheme, separator, rest = endpoint.partition("://")
     address = (rest if separator else scheme).rstrip("/")
     if (separator and scheme not in ("http", "https")) or not address or "/" in address:
-        raise ValueError(f"{machine!r} is not an address of {store}: write host:port, or https://host:port for TLS")
+        raise ValueError(f"{endpoint!r} is not an address of {store}: write host:port, or https://host:port for TLS")
     try:
-        return join_host_port(*split_host_port(address, port)), scheme == "https"
+        return join_host_port(*split_host_port(address, default_port)), scheme == "https"
     except ValueError:
         raise ValueError(
-            f"{machine!r} is not an address of {store}: write host:port, with IPv6 addresses in brackets"
+            f"{endpoint!r} is not an address of {store}: write host:port, with IPv6 addresses in brackets"
         ) from None
 
 
 def tls_context(
     store: str, access: StoreAccess, make: Callable[[str, TlsFiles], ssl.SSLContext] = client_context
 ) -> ssl.SSLContext:
-    """Return the context for TLS with `store`. Raises Unavailable for a file that can't be used."""
+    """Return the TLS context for the store named `store`. Raises StoreUnavailableError for a file that can't be
+    used."""
     try:
         return make(store, TlsFiles(*access.tls_files))
     except UnusableFile as error:
         raise Unavailable(str(error)) from error
 
 
-def connect_timeout(seconds: float, machines: int) -> float:
-    """Return how long to wait for a connection to one machine, where a whole call may take `seconds`: half of that,
-    which leaves time for the next machine. A single machine gets all of it, because there is no other to try."""
-    return seconds if machines == 1 else seconds / 2
+def connect_timeout(seconds: float, endpoint_count: int) -> float:
+    """Return how long to wait for a connection to one endpoint if a whole call may take `seconds`. With several
+    endpoints, half of the time is left for trying the next endpoint."""
+    return seconds if endpoint_count == 1 else seconds / 2
 
 
-# ---- Retries with growing delays, for as long as the caller has patience.
+# ---- Retries of interrupted watches.
 
-_FIRST_DELAY: Final = 0.05
-_LONGEST_DELAY: Final = 1.0
+_FIRST_RETRY_SECONDS: Final = 0.05
+_MAX_RETRY_SECONDS: Final = 1.0
 
 
 class Retry:
-    """Spaces out a watch's retries, and gives up `patience` seconds after the first failure in a row."""
+    """Spaces out a watch's retries, and gives up `timeout_seconds` after the first of consecutive failures."""
 
-    def __init__(self, patience: float, closing: asyncio.Event) -> None:
-        self._patience = patience
+    def __init__(self, timeout_seconds: float, closing: asyncio.Event) -> None:
+        self._timeout_seconds = timeout_seconds
         self._closing = closing
+        self._backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
         self.succeeded()
 
     def succeeded(self) -> None:
         self._failing_since: float | None = None
-        self._delay = _FIRST_DELAY
+        self._backoff.reset()
 
     async def failed(self, error: Unavailable) -> None:
-        """Wait until the next try is due. Raises Unavailable if there is none."""
+        """Wait until the next attempt is due. Raises StoreUnavailableError if the store is closing or the time is
+        up."""
         if self._failing_since is None:
             self._failing_since = time.monotonic()
             log.debug("a watch was interrupted, retrying: %s", error)
         if self._closing.is_set():
             raise Unavailable("the store is closed") from error
-        if time.monotonic() - self._failing_since >= self._patience:
-            raise Unavailable(f"a watch could not resume for {self._patience:g} s: {error}") from error
+        if time.monotonic() - self._failing_since >= self._timeout_seconds:
+            raise Unavailable(f"a watch could not resume for {self._timeout_seconds:g} s: {error}") from error
         with suppress(TimeoutError):
-            async with asyncio.timeout(self._delay):
+            async with asyncio.timeout(self._backoff.next_delay()):
                 await self._closing.wait()
-        self._delay = min(self._delay * 2, _LONGEST_DELAY)
 
 
-# ---- One connection to one of a store's machines. When it fails, the next machine takes its place.
+# ---- Failover: all calls share a connection to one endpoint. When it fails, the next endpoint takes over.
 
 STEADY: Final = 60.0
-"""Seconds that a connection must have lasted for the log to name the next one. A store that refuses every call would
-fill it otherwise."""
+"""A new connection is logged at the level INFO only if the previous connection was made this long ago. Otherwise a
+store that refuses every call would fill the log."""
 
 
 class Failure(Enum):
@@ -116,19 +119,19 @@ class Failure(Enum):
     FULL = "full"
     """The store has no room."""
     UNKNOWN = "unknown"
-    """The store may or may not have done it."""
+    """The store may or may not have carried out the call."""
 
 
 class Connection(Protocol):
     @property
     def machine(self) -> object:
-        """The machine's address, for the log."""
+        """The endpoint's address, for the log."""
         ...
 
     @property
     def usable(self) -> bool: ...
 
-    def retire(self, why: str, /) -> None:
+    def retire(self, reason: str, /) -> None:
         """Accept no more calls. Calls under way may still be answered."""
         ...
 
@@ -138,25 +141,25 @@ M = TypeVar("M")
 
 
 class Failover(ABC, Generic[M, C]):
-    """Keeps a connection to the first of `machines` that works. `store` is the store's name in messages."""
+    """Keeps a connection to the first of `endpoints` that works. `store` is the store's name in messages."""
 
-    def __init__(self, store: str, machines: Sequence[M]) -> None:
+    def __init__(self, store: str, endpoints: Sequence[M]) -> None:
         self._store = store
-        self._machines = machines
-        self._turn = 0
-        """Counts up; modulo the number of machines, the index of the machine to use."""
+        self._endpoints = endpoints
+        self._endpoint_index = 0
+        """The position in the list of endpoints. It only grows, so it is used modulo the length of the list."""
         self._current: C | None = None
         self._connecting: asyncio.Task[C | Unavailable] | None = None
         self._closed = False
-        self._connected = float("-inf")
-        """When (monotonic) the newest connection was made."""
+        self._connected_at = float("-inf")
+        """The monotonic time at which the newest connection was made."""
 
     @abstractmethod
-    async def _connect(self, machine: M) -> C:
-        """Connect and check that the machine can serve calls. Raises Unavailable."""
+    async def _connect(self, endpoint: M) -> C:
+        """Connect and check that the endpoint can serve calls. Raises StoreUnavailableError."""
 
     async def connection(self) -> C:
-        """Return the connection that all calls share. Raises Unavailable after trying every machine."""
+        """Return the connection that all calls share. Raises StoreUnavailableError after trying every endpoint."""
         current = self._current
         if current is not None:
             if current.usable:
@@ -164,22 +167,23 @@ class Failover(ABC, Generic[M, C]):
             self.leave(current, "it was closed")
         if self._connecting is None:
             self._connecting = asyncio.create_task(self._connect_to_any())
+        # All callers wait for the same attempt, so cancelling one caller must not cancel the attempt.
         connection = await asyncio.shield(self._connecting)
         if isinstance(connection, Unavailable):
             raise Unavailable(str(connection))  # each waiting task needs its own copy
         return connection
 
-    def leave(self, connection: C, why: str) -> None:
-        """Use the next machine from now on. Does nothing if `connection` was already replaced."""
+    def leave(self, connection: C, reason: str) -> None:
+        """Use the next endpoint from now on, unless another call has already replaced `connection`."""
         if connection is not self._current:
             return
-        log.debug("giving up the connection to %s at %s: %s", self._store, connection.machine, why)
+        log.debug("giving up the connection to %s at %s: %s", self._store, connection.machine, reason)
         self._current = None
-        self._turn += 1
-        connection.retire(why)
+        self._endpoint_index += 1
+        connection.retire(reason)
 
     async def close(self) -> None:
-        """Make no more connections. Subclasses close those that are open."""
+        """Stop making connections. Subclasses must close the open connections."""
         self._closed = True
         if self._connecting is not None:
             await self._connecting
@@ -188,90 +192,94 @@ class Failover(ABC, Generic[M, C]):
     async def _connect_to_any(self) -> C | Unavailable:
         reasons: list[str] = []
         try:
-            for turn in range(self._turn, self._turn + len(self._machines)):
+            for index in range(self._endpoint_index, self._endpoint_index + len(self._endpoints)):
                 if self._closed:
                     return Unavailable("the store is closed")
-                machine = self._machines[turn % len(self._machines)]
+                endpoint = self._endpoints[index % len(self._endpoints)]
                 try:
-                    connection = await self._connect(machine)
+                    connection = await self._connect(endpoint)
                 except Unavailable as error:
-                    reasons.append(f"{machine}: {error}")
+                    reasons.append(f"{endpoint}: {error}")
                 else:
-                    steady = time.monotonic() - self._connected >= STEADY
-                    log.log(logging.INFO if steady else logging.DEBUG, "connected to %s at %s", self._store, machine)
-                    self._turn, self._current, self._connected = turn, connection, time.monotonic()
+                    was_stable = time.monotonic() - self._connected_at >= STEADY
+                    log.log(
+                        logging.INFO if was_stable else logging.DEBUG, "connected to %s at %s", self._store, endpoint
+                    )
+                    self._endpoint_index, self._current, self._connected_at = index, connection, time.monotonic()
                     return connection
             return Unavailable(f"{self._store} can't be reached: {'; '.join(reasons)}")
         finally:
             self._connecting = None
 
 
-async def failing(machines: Sequence[M], trouble: Callable[[M], Awaitable[str]]) -> dict[str, str]:
-    """Ask all machines at once, and return what `Store.failing_members` does. `trouble` returns why one does not work,
-    or nothing."""
-    reasons = await asyncio.gather(*map(trouble, machines))
+async def failing(endpoints: Sequence[M], diagnose: Callable[[M], Awaitable[str]]) -> dict[str, str]:
+    """Probe all endpoints at once, and return a message for each failing endpoint, as `Store.failing_members` does.
+    `diagnose` returns why an endpoint does not work, or an empty string if it works."""
+    if len(endpoints) < 2:
+        return {}  # the failure of the only endpoint already shows as an outage of the store
+    reasons = await asyncio.gather(*map(diagnose, endpoints))
     return {
-        str(machine): f"the store's member at {machine} does not work: {why}"
-        for machine, why in zip(machines, reasons, strict=True)
-        if why
+        str(endpoint): f"the store's member at {endpoint} does not work: {reason}"
+        for endpoint, reason in zip(endpoints, reasons, strict=True)
+        if reason
     }
 
 
-# ---- Taking turns at a slow store whose transactions fail if another server's comes first.
+# ---- Fair access to DynamoDB and ZooKeeper, where each transaction must name the transaction before it.
 #
-# The server that wrote last learns first what the next transaction must follow. On a slow store the leader always has
-# something to write, so no other server would ever succeed. Therefore slow transactions are followed by a pause in
-# which the others send theirs.
+# The server that wrote last knows the newest transaction before the other servers do, so it wins the race for the next
+# transaction. On a slow store the leader always has something to write, and no other server would ever succeed.
+# Therefore a server pauses after a slow transaction, which lets the other servers write.
 
 SLOW: Final = 0.4
-"""Seconds from which a transaction is slow."""
 ROUNDS: Final = 10
-"""While the store answers, a commit may wait for others until it has taken this many time limits."""
-_PAUSE: Final = 0.3
-"""Seconds of the leader's pause."""
+"""While the store responds, a commit may wait for other commits for this many times the timeout of a call."""
+_LEADER_PAUSE_SECONDS: Final = 0.3
 LEADS: Final = 15.0
-"""Seconds after a renewal for which a server counts as the leader."""
+"""A server counts as the leader for this long after it has tried to renew the leader's lease."""
 
 
 class WriteTurns:
-    """One server's pauses. Those of the leader are shorter, so it gets every other turn at least."""
+    """Pauses this server after slow transactions. The leader pauses for less time than the other servers, so it gets at
+    least every second turn."""
 
     def __init__(self) -> None:
         self._clock = asyncio.get_running_loop().time
-        self._renewed = float("-inf")
+        self._renewed_at = float("-inf")
         self._renewal: asyncio.Future[int] | None = None
-        self._renews = asyncio.Event()
+        self._renewal_started = asyncio.Event()
         self.took = 0.0
-        """The seconds of the newest transaction that has succeeded."""
+        """The duration of this server's newest successful transaction."""
 
     @property
     def leads(self) -> bool:
-        return self._clock() - self._renewed < LEADS
+        return self._clock() - self._renewed_at < LEADS
 
     def renewing(self, outcome: asyncio.Future[int]) -> None:
-        """Note that this server renews the lease."""
-        self._renewed, self._renewal = self._clock(), outcome
-        self._renews.set()
+        """Record that this server is renewing the leader's lease. `outcome` is done when that commit has ended."""
+        self._renewed_at, self._renewal = self._clock(), outcome
+        self._renewal_started.set()
 
     async def after_own(self, seconds: float) -> None:
-        """Call after a transaction that has succeeded in `seconds`. The leader doesn't pause after a single slow one,
-        or if a renewal waits. Another server's pause ends when it begins to lead."""
+        """Pause if necessary after a successful transaction that took `seconds`. The leader doesn't pause after a
+        single slow transaction, or while a lease renewal is waiting. Another server's pause ends when it becomes the
+        leader."""
         previous, self.took = self.took, seconds
         if seconds < SLOW or (self._renewal is not None and not self._renewal.done()):
             return
         if not self.leads:
-            self._renews.clear()
+            self._renewal_started.clear()
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._renews.wait(), 2 * _PAUSE)
+                await asyncio.wait_for(self._renewal_started.wait(), 2 * _LEADER_PAUSE_SECONDS)
         elif previous >= SLOW:
-            await asyncio.sleep(_PAUSE)
+            await asyncio.sleep(_LEADER_PAUSE_SECONDS)
 
 
 # ---- Commits that finish even if the tasks waiting for them are cancelled.
 
 
 class CommitTasks:
-    """The commits of one store that are under way."""
+    """Runs each commit of a store in its own task."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[int]] = set()
@@ -282,9 +290,10 @@ class CommitTasks:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         try:
+            # Unlike `await task`, this doesn't cancel the commit when the caller is cancelled.
             await asyncio.wait([task])
         except asyncio.CancelledError:
-            task.add_done_callback(_log_bug)
+            task.add_done_callback(_log_unexpected_error)
             raise
         return task.result()
 
@@ -294,8 +303,8 @@ class CommitTasks:
             await asyncio.wait(self._tasks)
 
 
-def _log_bug(task: asyncio.Task[int]) -> None:
-    """Log an unexpected error, because no caller will see it. Errors of the store no longer matter."""
+def _log_unexpected_error(task: asyncio.Task[int]) -> None:
+    """Log an unexpected error of a commit whose caller was cancelled. Nobody needs to know about a StoreError."""
     error = None if task.cancelled() else task.exception()
     if error is not None and not isinstance(error, StoreError):
         log.error("a commit failed after its caller was cancelled", exc_info=error)

@@ -1,4 +1,4 @@
-"""The contract of a store, and its options."""
+"""Defines `Store`, the interface of the key-value store that holds the cluster's state, with its errors and options."""
 
 from __future__ import annotations
 
@@ -19,11 +19,10 @@ if TYPE_CHECKING:
 # store and never repeat, even if a key is deleted and created again.
 
 MAX_PARTS = 60
-"""The most guards and operations in one commit, together, that every store accepts (Consul allows 64, DynamoDB
-100)."""
+"""The number of guards plus operations in one commit that every store accepts. Consul allows 64, DynamoDB 100."""
 MAX_BYTES = 350_000
-"""The most bytes of keys and values in one commit, together, that every store accepts. Consul's requests may have
-512 kB, and values are a third larger in them."""
+"""The total size of keys and values in one commit that every store accepts. A request to Consul may have 512 kB, and
+base64 makes the values in it a third larger."""
 
 
 class StoreError(Exception):
@@ -43,7 +42,7 @@ class Unavailable(StoreError):
 
 
 class OutcomeUnknown(StoreError):
-    """The store did not answer a commit. It may or may not have written it."""
+    """The store did not answer a commit. The commit may or may not have been written."""
 
 
 class StoreFull(StoreError):
@@ -51,11 +50,11 @@ class StoreFull(StoreError):
 
 
 class TooLarge(StoreError):
-    """The commit exceeds `Store.max_parts` or `MAX_BYTES`. Nothing was written."""
+    """The commit exceeds `Store.max_parts` or `MAX_COMMIT_BYTES`. Nothing was written."""
 
 
 class Compacted(StoreError):
-    """The store no longer keeps the changes after this revision. List again, then watch from the list's revision."""
+    """The store no longer keeps the changes that a watch needs. List the keys again, then watch from that revision."""
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
@@ -67,7 +66,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Page(msgspec.Struct, frozen=True, gc=False):
-    """Part of a listing in key order, read at `revision`. `more`: further keys follow the last entry."""
+    """A part of a listing in key order, read at `revision`. `more` is true if further keys follow the last entry."""
 
     entries: tuple[Entry, ...]
     revision: int
@@ -95,7 +94,7 @@ class Put(msgspec.Struct, frozen=True, gc=False):
 
 
 class Renewal(Put, frozen=True, gc=False):
-    """The put that renews the leader's lease. Where commits wait for each other, one that has it goes first."""
+    """The put that renews the leader's lease. A store that queues commits lets this commit skip the queue."""
 
 
 class Delete(msgspec.Struct, frozen=True, gc=False):
@@ -108,13 +107,13 @@ Operation = Put | Delete
 
 
 def renews(operations: Sequence[Operation]) -> bool:
-    """Return whether a commit renews the lease, which is all that such a commit does."""
+    """Return whether a commit renews the leader's lease. Such a commit has no other operation."""
     return len(operations) == 1 and isinstance(operations[0], Renewal)
 
 
 def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_PARTS) -> None:
-    """Raise TooLarge if a commit exceeds the limits. Raise ValueError if two of its operations have the same key, or a
-    key is not valid Unicode."""
+    """Raise CommitTooLargeError if a commit exceeds the limits. Raise ValueError if two of its operations have the same
+    key, or a key is not valid Unicode."""
     if (parts := len(guards) + len(operations)) > max_parts:
         raise TooLarge(f"a commit may have at most {max_parts} guards and operations; this one has {parts}")
     keys = [operation.key for operation in operations]
@@ -122,8 +121,8 @@ def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_par
     size += sum([len(operation.value) for operation in operations if isinstance(operation, Put)])
     if size > MAX_BYTES:
         largest = max((o for o in operations if isinstance(o, Put)), key=lambda put: len(put.value), default=None)
-        most = "" if largest is None else f", {len(largest.value)} of them in {largest.key}"
-        raise TooLarge(f"a commit may have at most {MAX_BYTES} bytes; this one has {size}{most}")
+        detail = "" if largest is None else f", {len(largest.value)} of them in {largest.key}"
+        raise TooLarge(f"a commit may have at most {MAX_BYTES} bytes; this one has {size}{detail}")
     if len(set(keys)) != len(keys):
         raise ValueError("a commit names a key twice")
 
@@ -132,8 +131,8 @@ class Store(ABC):
     """A connection to a store. Tasks of one event loop can use it concurrently."""
 
     max_parts: int = MAX_PARTS
-    """The most guards and operations in one commit, together: at least `MAX_PARTS`. Known once the store is open. It
-    may fall later; the first commit that exceeds it raises TooLarge."""
+    """The maximum number of guards plus operations in one commit, at least `MAX_COMMIT_PARTS`. It is known once the
+    store is open, but may fall later. A commit that exceeds it raises CommitTooLargeError."""
 
     @abstractmethod
     async def open(self) -> None:
@@ -145,54 +144,83 @@ class Store(ABC):
 
     @abstractmethod
     async def get(self, key: str) -> Entry | None:
-        """Return the key's newest committed value. Raises Unavailable."""
+        """Return the key's newest committed value. Raises StoreUnavailableError."""
 
     async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
-        """Do what `get` does for each of these keys."""
+        """Return the newest committed value of each key, in the order of `keys`. Raises StoreUnavailableError."""
         return await asyncio.gather(*map(self.get, keys))
 
     @abstractmethod
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         """Return up to `limit` entries whose keys start with `prefix` and follow the key `after`, in key order (by code
         point). Each page of a listing is read at its own revision. A watch from the first page's revision misses
-        nothing. Raises Unavailable."""
+        nothing. Raises StoreUnavailableError."""
 
     @abstractmethod
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
         """Yield all changes of keys under `prefix` after `revision`: in order, without gaps, each once. A batch holds
-        one or several whole commits. The watch resumes by itself after a lost connection. Raises Compacted if
-        `revision` is too old, and Unavailable if the store is closed or stays unavailable for too long."""
+        one or several whole commits. The watch resumes by itself after a lost connection. Raises CompactedError if
+        `revision` is too old, and StoreUnavailableError if the store is closed or stays unavailable for too long."""
 
     @abstractmethod
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        """Apply all operations if all guards hold, atomically and durably. Return the keys' new revision. Raises
-        Conflict, TooLarge, StoreFull, Unavailable (nothing was written) or OutcomeUnknown."""
+        """Apply all operations if all guards hold, atomically and durably. Return the keys' new revision. The commit
+        finishes even if the calling task is cancelled.
+
+        Raises StoreConflictError, CommitTooLargeError, StoreFullError, StoreUnavailableError or OutcomeUnknownError,
+        and ValueError for a key that has no UTF-8 form (a lone surrogate)."""
 
     async def failing_members(self) -> Mapping[str, str]:
-        """Return a message for each machine of the store that does not work, by its address, as far as this kind of
-        store can tell. The store may work without them. Raises Unavailable."""
+        """Return a message for each failing machine of the store, by address, as far as this backend can detect
+        failures. The store as a whole may still work. Raises StoreUnavailableError."""
         return {}
 
 
-# ---- Splits many changes into commits that every store accepts.
+# ---- Listings and writes that are too large for one call.
+
+
+async def list_pages(store: Store, prefix: str, *, after: str = "", page_size: int = 1000) -> AsyncIterator[Page]:
+    """Yield all pages of a listing, as `Store.list` returns them. There is always at least one page."""
+    while True:
+        page = await store.list(prefix, after=after, limit=page_size)
+        yield page
+        if not page.more:
+            return
+        after = page.entries[-1].key
+
+
+async def list_all(store: Store, prefix: str, *, after: str = "", page_size: int = 1000) -> list[Entry]:
+    """Return all entries under `prefix` whose keys follow `after`. They may be read at different revisions."""
+    pages = list_pages(store, prefix, after=after, page_size=page_size)
+    return [entry async for page in pages for entry in page.entries]
+
+
+def key_bytes(key: str) -> int:
+    return len(key) if key.isascii() else len(key.encode())
+
+
+def operation_bytes(operation: Operation) -> int:
+    return key_bytes(operation.key) + (len(operation.value) if isinstance(operation, Put) else 0)
+
 
 MOST: Final = MAX_PARTS - 10
-"""Operations of one commit. The rest is for guards."""
-_GUARD_BYTES: Final = 1000
-"""Bytes for the keys of the guards."""
+"""The number of operations in a batch. The rest of the commit's limit is reserved for guards."""
+_RESERVED_GUARD_BYTES: Final = 1000
 
 
-def batches(operations: Iterable[Operation]) -> list[list[Operation]]:
-    """Return the operations in batches that each fit into one commit, together with a few guards."""
+def batches(
+    operations: Iterable[Operation], max_operations: int = MOST, max_bytes: int = MAX_BYTES - _RESERVED_GUARD_BYTES
+) -> list[list[Operation]]:
+    """Return the operations in batches that each fit into one commit. The defaults leave room for a few guards."""
     batches: list[list[Operation]] = []
-    size = MAX_BYTES
+    size = 0
     for operation in operations:
-        more = len(operation.key.encode()) + (len(operation.value) if isinstance(operation, Put) else 0)
-        if size + more > MAX_BYTES - _GUARD_BYTES or len(batches[-1]) == MOST:
+        operation_size = operation_bytes(operation)
+        if not batches or size + operation_size > max_bytes or len(batches[-1]) == max_operations:
             batches.append([])
             size = 0
         batches[-1].append(operation)
-        size += more
+        size += operation_size
     return batches
 
 
@@ -201,12 +229,8 @@ def batches(operations: Iterable[Operation]) -> list[list[Operation]]:
 
 @dataclass(frozen=True, slots=True)
 class StoreAccess:
-    """How to reach a shared store. The files are for TLS. `sentinel_password` is for Redis' Sentinels if they don't
-    accept the store's own user and password.
-
-    `timeout` is about how many seconds one try of a call may take, and `patience` how many a watch tries to resume.
-    The default lets a commit of 2 s succeed.
-    """
+    """The settings for connecting to a store that several servers share. The files are for TLS. `sentinel_password` is
+    for Redis Sentinels that don't accept the store's own user and password."""
 
     machines: Sequence[str]
     _: KW_ONLY
@@ -218,7 +242,9 @@ class StoreAccess:
     cert_file: Path | None = None
     key_file: Path | None = None
     timeout: float = 2.5
+    """Roughly how many seconds one attempt of a call may take. The default lets a commit of 2 s succeed."""
     patience: float = 10.0
+    """For how many seconds an interrupted watch tries to resume before it raises StoreUnavailableError."""
 
     @property
     def tls_files(self) -> tuple[Path | None, Path | None, Path | None]:

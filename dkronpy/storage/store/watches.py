@@ -1,4 +1,4 @@
-"""Watches, and the changes that they read."""
+"""Implements `Store.watch`, the stream of changes after a revision, for all backends except etcd."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import logging
 from collections import deque
 from contextlib import aclosing, suppress
 from copy import copy
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol, TypeAlias
 
 from dkronpy.storage.store.connections import Retry
@@ -20,72 +21,66 @@ log = logging.getLogger(__name__)
 # ---- A store's recent changes in memory, and the watches that read them.
 
 RECENT_BYTES = 8 << 20
-"""The estimated bytes of changes kept for watches that start or resume."""
+"""The estimated size of the changes that are kept for watches that start or resume later."""
 MAX_BEHIND = 100_000
-"""The most events kept for a slow watch. A watch that falls further behind ends."""
+"""The number of events that are kept for a slow watch. A watch that falls further behind ends."""
 
-_EVENT_BYTES = 250
-"""The estimated bytes of an event without its key and value."""
+_EVENT_OVERHEAD_BYTES = 250
+"""The estimated size of an event without its key and value."""
 
 
-class _Reader:
-    """A watch that has read everything up to `position`."""
+@dataclass(slots=True, eq=False)
+class _FeedReader:
+    """The state of a watch that has read all changes up to the revision `position`."""
 
-    __slots__ = ("position", "wake")
-
-    def __init__(self, position: int) -> None:
-        self.position = position
-        self.wake = asyncio.Event()
+    position: int
+    wake: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class ChangeFeed:
-    """The last commits in order, shared by all watches. A watch only remembers the revision that it has read, and
-    publishing never waits for one. For use from one event loop."""
+    """Keeps the most recent commits in order for all watches. A watch only remembers the revision that it has read, so
+    publishing never waits for a watch. The feed must be used from one event loop."""
 
     def __init__(self, revision: int) -> None:
-        """`revision` is the store's newest. Earlier changes can't be watched."""
-        self._newest = revision
-        self._forgotten = revision
+        """Start the feed at `revision`, the store's newest revision. Earlier changes can't be watched."""
+        self.newest = revision
+        """The revision up to which all commits have been published."""
+        self._trimmed_revision = revision
         self._commits: deque[tuple[Event, ...]] = deque()
         self._sizes: deque[int] = deque()
-        """The estimated bytes of each of these commits."""
-        self._events = 0
+        """The estimated size in bytes of each commit in `_commits`."""
+        self._event_count = 0
         self._bytes = 0
-        self._readers: dict[_Reader, None] = {}  # not a set: watches wake in the order in which they started
-        self._end: StoreError | None = None
-
-    @property
-    def newest(self) -> int:
-        """The revision up to which everything was published."""
-        return self._newest
+        self._readers: dict[_FeedReader, None] = {}  # not a set: watches wake in the order in which they started
+        self._close_error: StoreError | None = None
 
     def reaches(self, revision: int) -> bool:
         """Return whether everything after `revision` is still kept."""
-        return revision >= self._forgotten
+        return revision >= self._trimmed_revision
 
     def publish(self, commits: Iterable[tuple[Event, ...]]) -> None:
         """Add commits, each with at least one event, in the order of their revisions."""
         for events in commits:
             self._commits.append(events)
-            self._events += len(events)
-            self._sizes.append(size := _size(events))
+            self._event_count += len(events)
+            self._sizes.append(size := _estimate_size(events))
             self._bytes += size
-            self._newest = events[0].revision
-        self._forget()
-        self._wake()
+            self.newest = events[0].revision
+        self._trim()
+        self._wake_readers()
 
     def close(self, error: StoreError | None = None) -> None:
-        """End every watch once it has read what was published. The watches then raise `error`, by default Unavailable
-        because the store is closed."""
-        self._end = self._end or error or Unavailable("the store is closed")
-        self._wake()
+        """End every watch once it has read what was published. The watches then raise `error`, by default
+        StoreUnavailableError because the store is closed."""
+        self._close_error = self._close_error or error or Unavailable("the store is closed")
+        self._wake_readers()
 
     async def reach(self, revision: int) -> None:
         """Wait until everything up to `revision` is published, or the feed ends."""
-        reader = _Reader(revision)
+        reader = _FeedReader(revision)
         self._readers[reader] = None
         try:
-            while self._newest < revision and self._end is None:
+            while self.newest < revision and self._close_error is None:
                 reader.wake.clear()
                 await reader.wake.wait()
         finally:
@@ -93,7 +88,7 @@ class ChangeFeed:
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
         """Implement `Store.watch`."""
-        reader = _Reader(revision)
+        reader = _FeedReader(revision)
         self._readers[reader] = None
         try:
             while True:
@@ -101,84 +96,84 @@ class ChangeFeed:
                     raise Compacted(f"changes after revision {reader.position} are no longer kept")
                 if events := self._read(reader, prefix):
                     yield events
-                elif self._end is not None:
-                    raise copy(self._end)  # each waiting task needs its own copy
+                elif self._close_error is not None:
+                    raise copy(self._close_error)  # each waiting task needs its own copy
                 else:
                     reader.wake.clear()
                     await reader.wake.wait()
         finally:
             del self._readers[reader]
 
-    def _read(self, reader: _Reader, prefix: str) -> list[Event]:
+    def _read(self, reader: _FeedReader, prefix: str) -> list[Event]:
         newer: list[tuple[Event, ...]] = []
         for events in reversed(self._commits):  # newest first: only new changes cost time
             if events[0].revision <= reader.position:
                 break
             newer.append(events)
-        reader.position = max(reader.position, self._newest)
+        reader.position = max(reader.position, self.newest)
         return [event for events in reversed(newer) for event in events if event.key.startswith(prefix)]
 
-    def _forget(self) -> None:
-        slowest = min((reader.position for reader in self._readers), default=self._newest)
-        while self._events > MAX_BEHIND or (
+    def _trim(self) -> None:
+        slowest = min((reader.position for reader in self._readers), default=self.newest)
+        while self._event_count > MAX_BEHIND or (
             self._bytes > RECENT_BYTES and self._commits and self._commits[0][0].revision <= slowest
         ):
             events = self._commits.popleft()
-            self._events -= len(events)
+            self._event_count -= len(events)
             self._bytes -= self._sizes.popleft()
-            self._forgotten = events[0].revision
+            self._trimmed_revision = events[0].revision
 
-    def _wake(self) -> None:
+    def _wake_readers(self) -> None:
         for reader in self._readers:
             reader.wake.set()
 
 
-def _size(events: Iterable[Event]) -> int:
-    return sum([_EVENT_BYTES + len(event.key) + len(event.value or b"") for event in events])
+def _estimate_size(events: Iterable[Event]) -> int:
+    return sum([_EVENT_OVERHEAD_BYTES + len(event.key) + len(event.value or b"") for event in events])
 
 
-# ---- Watches of a store that several processes write. All watches of one connection share one reader of the changes.
+# ---- Watches of a store to which several servers write. All watches in a process share one reader of the changes.
 
 Commit: TypeAlias = tuple[Event, ...]
-"""The changes of one commit, at least one."""
+"""The changes of one commit. The tuple is never empty."""
 
 
 class ChangeLog(Protocol):
-    """The changes that a store keeps."""
+    """The log of recent commits that a backend keeps next to its data."""
 
     async def after(self, revision: int) -> Sequence[Commit]:
-        """Return the first commits after `revision`, in order; none if it is the newest. Raises Compacted,
-        Unavailable."""
+        """Return the oldest commits after `revision` in order, or nothing if `revision` is the newest revision. Raises
+        CompactedError or StoreUnavailableError."""
         ...
 
     def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
         """Yield the commits after `revision` as they arrive, until the connection breaks. An empty list now and then
-        shows that the store still answers. Raises Compacted, Unavailable."""
+        shows that the store still answers. Raises CompactedError, StoreUnavailableError."""
         ...
 
 
 class Watches:
-    """Serves watches from `changes`. Their shared reader starts with the first watch. If it can't resume for `patience`
-    seconds, the watches end with Unavailable."""
+    """Serves watches from the log `changes`. The first watch starts a task that reads the log for all watches. If that
+    task can't resume for `resume_timeout` seconds, the watches end with StoreUnavailableError."""
 
     def __init__(self, changes: ChangeLog, patience: float) -> None:
         self._log = changes
-        self._patience = patience
+        self._resume_timeout = patience
         self._feed: ChangeFeed | None = None
-        self._following: asyncio.Task[None] | None = None
+        self._feed_task: asyncio.Task[None] | None = None
         self._starting = 0
         """The number of watches that have not joined the feed yet."""
-        self._joined = asyncio.Event()
-        self._joined.set()
+        self._all_joined = asyncio.Event()
+        self._all_joined.set()
         self._closing = asyncio.Event()
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
         """Implement `Store.watch`: read older changes from the log, then join the feed."""
         self._starting += 1
-        self._joined.clear()
+        self._all_joined.clear()
         try:
             position = revision
-            retry = Retry(self._patience, self._closing)
+            retry = Retry(self._resume_timeout, self._closing)
             while True:
                 try:
                     commits = await self._log.after(position)
@@ -190,12 +185,12 @@ class Watches:
                     position = commits[-1][0].revision
                     if events := [event for events in commits for event in events if event.key.startswith(prefix)]:
                         yield events
-                elif (feed := self._follow(position)).reaches(position):
+                elif (feed := self._ensure_feed(position)).reaches(position):
                     break
         finally:
             self._starting -= 1
             if not self._starting:
-                self._joined.set()
+                self._all_joined.set()
         async with aclosing(feed.watch(prefix, position)) as watch:
             async for events in watch:
                 yield events
@@ -204,26 +199,27 @@ class Watches:
         """End every watch, after delivering everything up to `revision` if that takes at most `seconds`."""
         with suppress(TimeoutError):  # a caller does not read its watch, or the store is unavailable
             async with asyncio.timeout(seconds):
-                await self._joined.wait()
+                await self._all_joined.wait()
                 if self._feed is not None:
                     await self._feed.reach(revision)
         self._closing.set()
-        if self._following is not None and self._feed is not None:
+        if self._feed_task is not None and self._feed is not None:
             self._feed.close()
-            self._following.cancel()
-            await asyncio.gather(self._following, return_exceptions=True)
+            self._feed_task.cancel()
+            await asyncio.gather(self._feed_task, return_exceptions=True)
 
-    def _follow(self, position: int) -> ChangeFeed:
+    def _ensure_feed(self, position: int) -> ChangeFeed:
         """Return the feed. If there is none, start one after `position`."""
         if self._closing.is_set():
             raise Unavailable("the store is closed")
         if self._feed is None:
             self._feed = feed = ChangeFeed(position)
-            self._following = asyncio.create_task(self._run(feed))
+            self._feed_task = asyncio.create_task(self._fill_feed(feed))
         return self._feed
 
-    async def _run(self, feed: ChangeFeed) -> None:
-        retry = Retry(self._patience, self._closing)
+    async def _fill_feed(self, feed: ChangeFeed) -> None:
+        """Copy new commits from the log into the feed until the log fails or the task is cancelled."""
+        retry = Retry(self._resume_timeout, self._closing)
         try:
             while True:
                 try:

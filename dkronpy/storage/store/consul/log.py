@@ -34,22 +34,23 @@ if TYPE_CHECKING:
     from dkronpy.storage.store.watches import Commit
 
 HEAD: Final = f"{ROOT}head"
-_SEGMENT: Final = f"{ROOT}segment"
-_START, _SEALED = "start", "sealed"
+_SEGMENT_KEY: Final = f"{ROOT}segment"
+_START_KEY, _SEALED_KEY = "start", "sealed"
 
 FULL_ENTRIES: Final = 128
 FULL_BYTES: Final = 128 * 1024
-"""A segment with this many entries or bytes is full. Watches read the whole segment after each change."""
+"""A segment is full when it reaches either limit. They are low because watches read the whole segment after a
+change."""
 KEPT: Final = 64
-"""The number of segments kept. A watch may lag by about 8,000 commits."""
-_TRIES: Final = 5
+"""With this many segments in the log, a watch may lag by about 8,000 commits."""
+_MAX_LOAD_ATTEMPTS: Final = 5
 WAIT: Final = 1.0
 """Consul answers a query for changes after this many seconds, even if there are none."""
 
 
 class KeyChange(msgspec.Struct, array_like=True, omit_defaults=True):
-    """A changed key in an entry: its new value, or None if it was deleted. If the commit deleted the key without
-    checking its revision, `seen` is the revision read just before."""
+    """A changed key in a log entry, with its new value, or None if it was deleted. If the commit deleted the key
+    without a guard, `seen` is the revision that the key had just before."""
 
     key: str
     value: bytes | None
@@ -57,21 +58,21 @@ class KeyChange(msgspec.Struct, array_like=True, omit_defaults=True):
 
 
 class Segment(msgspec.Struct, frozen=True):
-    """A segment. It is the current one while the key `segment` has the revision `start`."""
+    """A segment of the log. It is the current segment while the Consul key `segment` has the revision `start`."""
 
     number: int
     start: int
 
     def check(self) -> Op:
         """Return the operation that fails the commit unless this is still the current segment."""
-        return Op("check-index", _SEGMENT, index=self.start)
+        return Op("check-index", _SEGMENT_KEY, index=self.start)
 
     def entry(self, name: str, value: bytes) -> Op:
         """Return the operation that adds an entry."""
-        return Op("set", f"{_log(self.number)}{name}", value)
+        return Op("set", f"{_segment_prefix(self.number)}{name}", value)
 
 
-class _Reading:
+class _SegmentContents:
     """The entries read from one segment, in the order of their revisions."""
 
     def __init__(self) -> None:
@@ -84,22 +85,23 @@ class _Reading:
     def newest(self) -> int:
         return max(self.commits, default=self.start or 0)
 
-    async def add(self, machines: Machines, number: int, pairs: Sequence[Pair]) -> None:
-        """Add the new ones among the segment's keys. Raises Compacted and Unavailable."""
+    async def add(self, endpoints: Machines, number: int, pairs: Sequence[Pair]) -> None:
+        """Add the entries in `pairs`, the keys of segment `number`, that were not read before. Raises CompactedError or
+        StoreUnavailableError."""
         for pair in sorted(pairs, key=lambda pair: pair.modify_index):
-            name, revision = pair.key.removeprefix(_log(number)), pair.modify_index
-            if name == _START:
+            name, revision = pair.key.removeprefix(_segment_prefix(number)), pair.modify_index
+            if name == _START_KEY:
                 self.start = revision
-            elif name == _SEALED:
+            elif name == _SEALED_KEY:
                 self.sealed = True
             elif revision not in self.commits:
-                data = pair.value or await _large(machines, number, name)
-                self.commits[revision] = self._commit(revision, _decode_changes(data))
+                data = pair.value or await _read_large_entry(endpoints, number, name)
+                self.commits[revision] = self._to_events(revision, _decode_changes(data))
 
-    def _commit(self, revision: int, changes: Sequence[KeyChange]) -> Commit:
-        """Return the commit's events. If two commits read the same key and then both deleted it, only the first one
-        really did. Both are in this segment: it was the current one when the second commit read the key and when it was
-        written."""
+    def _to_events(self, revision: int, changes: Sequence[KeyChange]) -> Commit:
+        """Return a commit's events. If two commits read a key and then both deleted it, only the first deletion is an
+        event. Both commits are in this segment, because it was current from the second commit's read until its
+        write."""
         events: list[Event] = []
         for change in changes:
             if change.value is None:
@@ -111,160 +113,173 @@ class _Reading:
 
 
 class ConsulLog:
-    """The log as one connection uses it."""
+    """Maintains the log's segments for this server's commits, and reads the log for its watches."""
 
-    def __init__(self, machines: Machines) -> None:
-        self._machines = machines
+    def __init__(self, endpoints: Machines) -> None:
+        self.endpoints = endpoints
         self._segment = Segment(0, 0)
-        self._entries = 0
+        self._entry_count = 0
         self._bytes = 0
-        self._changing = asyncio.Lock()
-        """Held while the current segment changes. Commits wait for it, because they would fail."""
+        self._segment_lock = asyncio.Lock()
+        """The lock is held while the current segment changes. Commits wait for it, because they would fail
+        meanwhile."""
 
     async def open(self) -> None:
         """Find the current segment, or begin the first one. Raises StoreError."""
-        async with self._changing:
-            await self._find()
+        async with self._segment_lock:
+            await self._load_current_segment()
 
     async def current(self) -> Segment:
         """Return the current segment, as far as this process knows."""
-        async with self._changing:
+        async with self._segment_lock:
             return self._segment
 
     async def refresh(self, segment: Segment) -> None:
-        """Look up the current segment, because `segment` may be full. Raises StoreError."""
-        async with self._changing:
+        """Look up the current segment, because another server may have sealed `segment`. Raises StoreError."""
+        async with self._segment_lock:
             if segment == self._segment:
-                await self._find()
+                await self._load_current_segment()
 
     async def added(self, segment: Segment, size: int) -> None:
         """Count an entry of `size` bytes, and seal the segment if it is full."""
         if segment != self._segment:
             return
-        self._entries += 1
+        self._entry_count += 1
         self._bytes += size
-        if self._entries < FULL_ENTRIES and self._bytes < FULL_BYTES:
+        if self._entry_count < FULL_ENTRIES and self._bytes < FULL_BYTES:
             return
-        async with self._changing:
+        async with self._segment_lock:
             if segment == self._segment:
                 with suppress(StoreError):  # the next commit tries again
                     await self._seal(segment)
 
     async def write_large(self, segment: Segment, name: str, changes: bytes) -> None:
-        """Write the changes of an entry that are too large for the entry itself. Raises Unavailable."""
+        """Write the changes of an entry that are too large for the entry itself. Raises StoreUnavailableError."""
         try:
-            await self._machines.write(kv_path(f"{_large_log(segment.number)}{name}"), changes)
+            await self.endpoints.write(kv_path(f"{_large_entry_prefix(segment.number)}{name}"), changes)
         except CallFailed as error:
-            raise Unavailable(f"Consul rejected a large commit: {error.why}") from error
+            raise Unavailable(f"Consul rejected a large commit: {error}") from error
 
-    async def _find(self) -> None:
-        for _ in range(_TRIES):
+    async def _load_current_segment(self) -> None:
+        for _ in range(_MAX_LOAD_ATTEMPTS):
             try:
-                current, _ = await read(self._machines, Op("get", _SEGMENT), Op("get", HEAD), _probe(ROOT))
+                current, _ = await read(
+                    self.endpoints, Op("get", _SEGMENT_KEY), Op("get", HEAD), _permission_check(ROOT)
+                )
             except TransactionRejected:
-                await self._begin()
+                await self._create_first_segment()
                 continue
             break
         else:
             raise Unavailable(f"keys are missing under {ROOT} in Consul: restore a backup, or delete them all")
-        number = _number(current)
+        number = _segment_number(current)
         self._segment = Segment(number, current.modify_index)
-        entries = await read(self._machines, Op("get-tree", _log(number)))
-        self._entries = len(entries)
+        entries = await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
+        self._entry_count = len(entries)
         self._bytes = sum(len(pair.value or b"") for pair in entries)
 
-    async def _begin(self) -> None:
-        first = [Op("set", _SEGMENT, b"1"), Op("set", HEAD, b""), Op("set", f"{_log(1)}{_START}", b"")]
+    async def _create_first_segment(self) -> None:
+        first = [
+            Op("set", _SEGMENT_KEY, b"1"),
+            Op("set", HEAD, b""),
+            Op("set", f"{_segment_prefix(1)}{_START_KEY}", b""),
+        ]
         with suppress(TransactionRejected):  # another server was first
-            await write(self._machines, encode([Op("check-not-exists", _SEGMENT), *first]))
+            await write(self.endpoints, encode([Op("check-not-exists", _SEGMENT_KEY), *first]))
 
     async def _seal(self, segment: Segment) -> None:
-        """Begin the next segment. If another server was first, find it."""
+        """Seal `segment` and begin the next segment. If another server has done that first, load its segment."""
         number = segment.number + 1
         ops = [
             segment.check(),
-            Op("set", f"{_log(segment.number)}{_SEALED}", b""),
-            Op("set", f"{_log(number)}{_START}", b""),
-            Op("set", _SEGMENT, b"%d" % number),
+            Op("set", f"{_segment_prefix(segment.number)}{_SEALED_KEY}", b""),
+            Op("set", f"{_segment_prefix(number)}{_START_KEY}", b""),
+            Op("set", _SEGMENT_KEY, b"%d" % number),
         ]
         if number > KEPT:
-            ops += [Op("delete-tree", _log(number - KEPT)), Op("delete-tree", _large_log(number - KEPT))]
+            ops += [
+                Op("delete-tree", _segment_prefix(number - KEPT)),
+                Op("delete-tree", _large_entry_prefix(number - KEPT)),
+            ]
         try:
-            pairs = await write(self._machines, encode(ops))
+            pairs = await write(self.endpoints, encode(ops))
         except TransactionRejected:
-            await self._find()
+            await self._load_current_segment()
         else:
             self._segment = Segment(number, pairs[-1].modify_index)
-            self._entries = self._bytes = 0
+            self._entry_count = self._bytes = 0
 
     # ---- reading
 
     async def after(self, revision: int) -> Sequence[Commit]:
-        """Implement `ChangeLog.after`; return all later commits."""
-        commits, _, _ = await self._since(revision)
+        """Implement `ChangeLog.read_after`. The result has all later commits."""
+        commits, _, _ = await self._read_since(revision)
         return commits
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
         """Implement `ChangeLog.follow`."""
-        commits, number, reading = await self._since(revision)
+        commits, number, contents = await self._read_since(revision)
         yield commits
-        position = max(revision, reading.newest)
+        position = max(revision, contents.newest)
         while True:
-            if reading.sealed:
-                number, reading, index = number + 1, _Reading(), 0
+            if contents.sealed:
+                number, contents, index = number + 1, _SegmentContents(), 0
             else:
-                index = reading.newest
-            pairs = await self._wait(number, index)
-            await reading.add(self._machines, number, pairs)
-            if all(pair.key != f"{_log(number)}{_START}" for pair in pairs):
-                raise await self._missing(number, position)
-            yield _newer(reading, position)
-            position = max(position, reading.newest)
+                index = contents.newest
+            pairs = await self._wait_for_change(number, index)
+            await contents.add(self.endpoints, number, pairs)
+            if all(pair.key != f"{_segment_prefix(number)}{_START_KEY}" for pair in pairs):
+                raise await self._explain_missing_segment(number, position)
+            yield _commits_after(contents, position)
+            position = max(position, contents.newest)
 
-    async def _since(self, revision: int) -> tuple[list[Commit], int, _Reading]:
+    async def _read_since(self, revision: int) -> tuple[list[Commit], int, _SegmentContents]:
         """Return the commits after `revision`, the number of the current segment, and what was read from it."""
         try:
-            [segment] = await read(self._machines, Op("get", _SEGMENT))
+            [segment] = await read(self.endpoints, Op("get", _SEGMENT_KEY))
         except TransactionRejected as error:
             raise Compacted("the log of changes is gone") from error
-        number = newest = _number(segment)
-        last: _Reading | None = None
+        number = newest = _segment_number(segment)
+        last: _SegmentContents | None = None
         commits: list[Commit] = []
         while True:
-            reading = _Reading()
-            await reading.add(self._machines, number, await read(self._machines, Op("get-tree", _log(number))))
-            if reading.start is None:
-                raise await self._missing(number, revision)
-            last = last or reading
+            contents = _SegmentContents()
+            await contents.add(
+                self.endpoints, number, await read(self.endpoints, Op("get-tree", _segment_prefix(number)))
+            )
+            if contents.start is None:
+                raise await self._explain_missing_segment(number, revision)
+            last = last or contents
             if last.newest < revision:
                 raise Compacted(f"Consul was restored from a backup: revision {revision} is gone")
-            commits[:0] = _newer(reading, revision)
-            if number == 1 or (reading.start or 0) <= revision:
+            commits[:0] = _commits_after(contents, revision)
+            if number == 1 or (contents.start or 0) <= revision:
                 return commits, newest, last
             number -= 1
 
-    async def _missing(self, number: int, revision: int) -> StoreError:
-        """Return the error for a segment without its first key: was it deleted, or may the token not read it?"""
+    async def _explain_missing_segment(self, number: int, revision: int) -> StoreError:
+        """Return the error for a segment whose first key is missing: either it was deleted or the token can't read
+        it."""
         try:
-            await read(self._machines, _probe(_log(number)))
+            await read(self.endpoints, _permission_check(_segment_prefix(number)))
         except Unavailable as error:
             return error
         return Compacted(f"changes after revision {revision} are no longer kept")
 
-    async def _wait(self, number: int, index: int) -> list[Pair]:
-        """Return a segment's keys once one of them is newer than `index`, or after `WAIT` seconds. Raises
-        Unavailable."""
-        path = f"{kv_path(_log(number))}?recurse&consistent&index={index}&wait={WAIT * 1000:.0f}ms"
+    async def _wait_for_change(self, number: int, index: int) -> list[Pair]:
+        """Return a segment's keys once one of them is newer than `index`, or after `BLOCKING_QUERY_SECONDS` seconds.
+        Raises StoreUnavailableError."""
+        path = f"{kv_path(_segment_prefix(number))}?recurse&consistent&index={index}&wait={WAIT * 1000:.0f}ms"
         try:
-            answer = await self._machines.wait(path, WAIT * 1.1)
+            response = await self.endpoints.wait(path, WAIT * 1.1)
         except CallFailed as error:
-            raise Unavailable(f"Consul did not return its changes: {error.why}") from error
-        if answer.filtered:
-            raise denied(_log(number))
-        if answer.status == 404:
+            raise Unavailable(f"Consul did not return its changes: {error}") from error
+        if response.filtered:
+            raise denied(_segment_prefix(number))
+        if response.status == 404:
             return []
         try:
-            return _decode_pairs(answer.body)
+            return _decode_pairs(response.body)
         except msgspec.DecodeError as error:
             raise Unavailable(f"the answer is not from Consul: {error}") from error
 
@@ -274,31 +289,31 @@ _decode_changes: Final = msgspec.msgpack.Decoder(list[KeyChange]).decode
 _decode_pairs: Final = msgspec.json.Decoder(list[Pair]).decode
 
 
-async def _large(machines: Machines, number: int, name: str) -> bytes:
+async def _read_large_entry(endpoints: Machines, number: int, name: str) -> bytes:
     try:
-        [pair] = await read(machines, Op("get", f"{_large_log(number)}{name}"))
+        [pair] = await read(endpoints, Op("get", f"{_large_entry_prefix(number)}{name}"))
     except TransactionRejected as error:
         raise Compacted(f"changes of segment {number} are no longer kept") from error
     return pair.value or b""
 
 
-def _probe(folder: str) -> Op:
+def _permission_check(folder: str) -> Op:
     """Return an operation that fails unless the token may write, and therefore read, the keys in this folder. Consul
     silently leaves out keys that it may not read."""
     return Op("check-not-exists", f"{folder}nothing")
 
 
-def _newer(reading: _Reading, revision: int) -> list[Commit]:
-    return [events for number, events in reading.commits.items() if number > revision and events]
+def _commits_after(contents: _SegmentContents, revision: int) -> list[Commit]:
+    return [events for number, events in contents.commits.items() if number > revision and events]
 
 
-def _number(segment: Pair) -> int:
+def _segment_number(segment: Pair) -> int:
     return int(segment.value or b"0")
 
 
-def _log(number: int) -> str:
+def _segment_prefix(number: int) -> str:
     return f"{ROOT}log/{number:010}/"
 
 
-def _large_log(number: int) -> str:
+def _large_entry_prefix(number: int) -> str:
     return f"{ROOT}large/{number:010}/"

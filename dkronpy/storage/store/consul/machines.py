@@ -1,9 +1,10 @@
-"""Calls to a Consul cluster. They go to one machine, and to the next one when it fails."""
+"""The HTTP client of the Consul store. It sends all calls to one endpoint, and to the next endpoint if that fails."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import ssl
 import time
 from dataclasses import dataclass
@@ -15,6 +16,7 @@ from aiohttp.payload import BytesPayload
 
 from dkronpy.storage.store.connections import Failure, connect_timeout
 from dkronpy.storage.store.contract import Unavailable
+from dkronpy.util.backoff import Backoff
 
 if TYPE_CHECKING:
     from collections.abc import Sequence, Set
@@ -24,36 +26,34 @@ log = logging.getLogger(__name__)
 
 PORT: Final = 8500
 ROOT: Final = "dkronpy/"
-"""Every key starts with this. It keeps dkronpy's keys apart from those of other users of this Consul."""
+"""The prefix that keeps dkronpy's keys apart from the keys of other programs in the same Consul."""
 NEEDED: Final = f"the token needs write for key_prefix {ROOT!r}"
 MAX_CONNECTIONS: Final = 20
 """The number of calls under way at once. Consul closes connections beyond 100 from one address
 (`http_max_conns_per_client`), and several servers may share an address."""
-_PROBES: Final = 5
-_READING: Final = 5
-"""Once the answer to a read has begun, it may take this many times longer, because it can hold very many keys."""
+_MAX_PROBES: Final = 5
+_READ_TIMEOUT_FACTOR: Final = 5
+"""The whole response to a read may take this many times the timeout, because it can hold very many keys."""
 
-_REJECTED: Final = frozenset({400, 403, 404, 405, 413})
-_NOTHING_DONE: Final = ("No cluster leader", "node is not the leader", "No known Consul servers")
-"""Internal errors with these texts mean that Consul did nothing. After any other, the outcome is unknown."""
-_FULL: Final = "no space left on device"
-_THROTTLED: Final = "rate limit exceeded"
-_PAUSE: Final = 0.05
-"""Seconds until the first repetition of a call that exceeded a rate limit. Each further pause is twice as long."""
+_REJECTED_STATUSES: Final = frozenset({400, 403, 404, 405, 413})
+_NOT_APPLIED_TEXTS: Final = ("No cluster leader", "node is not the leader", "No known Consul servers")
+"""Internal errors with these texts mean that Consul did nothing. After other internal errors, the outcome is
+unknown."""
+_DISK_FULL_TEXT: Final = "no space left on device"
+_RATE_LIMIT_TEXT: Final = "rate limit exceeded"
+_FIRST_THROTTLE_DELAY_SECONDS: Final = 0.05
 OLDEST: Final = (1, 0)
-"""The oldest version that works."""
 
 
 class CallFailed(Exception):
     """Consul did not answer a call as expected."""
 
-    def __init__(self, failure: Failure, why: str) -> None:
-        super().__init__(why)
+    def __init__(self, failure: Failure, reason: str) -> None:
+        super().__init__(reason)
         self.failure = failure
-        self.why = why
 
 
-class _Throttled(CallFailed):
+class _ThrottledError(CallFailed):
     """Consul did nothing, because there are too many requests or connections."""
 
     def __init__(self, why: str) -> None:
@@ -62,35 +62,35 @@ class _Throttled(CallFailed):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """An answer whose status, usually 200, the caller accepts."""
+    """Consul's HTTP response to a call."""
 
     status: int
     body: bytes
     filtered: bool
-    """Whether it lacks keys that the token may not read. Consul 1.11 and later say so of lists."""
+    """Whether Consul left out keys that the token may not read. Consul 1.11 and later report this for listings."""
 
 
-class _Once(BytesPayload):
-    """A body that aiohttp must not send twice. It would do so over a new connection if a kept one breaks, even if
-    Consul has already carried out the request."""
+class _SendOnceBody(BytesPayload):
+    """A request body that aiohttp must not send twice. If a keep-alive connection breaks, aiohttp normally resends the
+    body over a new connection, although Consul may have carried out the request."""
 
     @property
     def consumed(self) -> bool:
         return True
 
 
-class _Config(msgspec.Struct, rename="pascal"):
+class _ConsulAgentConfig(msgspec.Struct, rename="pascal"):
     version: str = ""
 
 
-class _Self(msgspec.Struct, rename="pascal"):
-    """The part of an agent's answer about itself that matters here."""
+class _ConsulAgentInfo(msgspec.Struct, rename="pascal"):
+    """The part of the response to `GET /v1/agent/self` that holds the version."""
 
-    config: _Config
+    config: _ConsulAgentConfig
 
 
-class _NewConnection(Exception):
-    """The call would need a new connection."""
+class _NewConnectionError(Exception):
+    """A call that may only use an existing connection would need a new connection."""
 
 
 class Machines:
@@ -99,12 +99,12 @@ class Machines:
     def __init__(self, addresses: Sequence[str], *, tls: ssl.SSLContext | None, token: str, seconds: float) -> None:
         self._urls = [f"{'https' if tls else 'http'}://{address}/v1/" for address in addresses]
         self._addresses = addresses
-        self._turn = 0
-        self._answers = True
-        """Whether the current machine has answered. True until a machine was tried."""
-        self._seconds = seconds
+        self._endpoint_index = 0
+        self._is_responding = True
+        """Whether the current endpoint has responded. The first endpoint is assumed to work."""
+        self._timeout = seconds
         self._connect_timeout = connect_timeout(seconds, len(addresses))
-        self._free = asyncio.Semaphore(MAX_CONNECTIONS)
+        self._connection_slots = asyncio.Semaphore(MAX_CONNECTIONS)
         tracing = aiohttp.TraceConfig()
         tracing.on_connection_create_start.append(_on_connect)
         self._session = aiohttp.ClientSession(
@@ -121,25 +121,25 @@ class Machines:
     async def write(
         self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200}), first: bool = False
     ) -> Answer:
-        """Send a PUT, once; with `first`, however many calls are under way. Raises CallFailed, or Unavailable if no
-        machine could be reached."""
+        """Send a PUT that must not be applied twice. With `priority`, don't wait for other calls, even at the
+        connection limit. Raises ConsulCallError, or StoreUnavailableError if no endpoint can be reached."""
         call = self._call_any if first else self._call
-        return await call("PUT", path, body, accepted, repeat=False)
+        return await call("PUT", path, body, accepted, idempotent=False)
 
     async def read(self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200})) -> Answer:
-        """Send a PUT that changes nothing. Raises CallFailed, or Unavailable if no machine answers."""
-        return await self._call("PUT", path, body, accepted, repeat=True)
+        """Send a PUT that changes nothing. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
+        return await self._call("PUT", path, body, accepted, idempotent=True)
 
     async def get(self, path: str, *, accepted: Set[int] = frozenset({200})) -> Answer:
-        """Send a GET. Raises CallFailed, or Unavailable if no machine answers."""
-        return await self._call("GET", path, None, accepted, repeat=True)
+        """Send a GET. Raises ConsulCallError, or StoreUnavailableError if no endpoint answers."""
+        return await self._call("GET", path, None, accepted, idempotent=True)
 
     async def check_version(self) -> None:
-        """Raise Unavailable if Consul is too old or no machine answers. Accept a Consul that hides its version, which
-        it does from tokens without `agent:read`."""
+        """Raise StoreUnavailableError if Consul is too old or no machine answers. Accept a Consul that hides its
+        version, which it does from tokens without `agent:read`."""
         try:
             answer = await self.get("agent/self")
-            version = msgspec.json.decode(answer.body, type=_Self).config.version
+            version = msgspec.json.decode(answer.body, type=_ConsulAgentInfo).config.version
         except (CallFailed, msgspec.DecodeError) as error:
             log.debug("Consul at %s does not report its version: %s", self._address, error)
             return
@@ -149,162 +149,165 @@ class Machines:
             raise Unavailable(f"Consul at {self._address} is version {version}: {needed} or later is needed")
 
     async def wait(self, path: str, seconds: float) -> Answer:
-        """Send a GET that Consul may answer only after `seconds`. 404 is an answer. Raises CallFailed."""
-        return await self._try("GET", path, None, {200, 404}, seconds + self._seconds)
+        """Send a blocking query, which Consul may hold for `seconds`. Status 404 is no error. Raises
+        ConsulCallError."""
+        return await self._request("GET", path, None, {200, 404}, seconds + self._timeout)
 
     async def trouble(self, address: str) -> str:
-        """Return why the machine at one of the addresses can't serve calls, or nothing."""
+        """Return why the endpoint at `address` can't serve calls, or an empty string if it can."""
         url = f"{self._urls[self._addresses.index(address)]}status/leader"
         try:
-            async with asyncio.timeout(self._seconds), self._session.get(url, allow_redirects=False) as response:
+            async with asyncio.timeout(self._timeout), self._session.get(url, allow_redirects=False) as response:
                 body = await response.read()
         except (aiohttp.ClientError, OSError) as error:
-            return str(error) or f"no answer within {self._seconds:g} s"
+            return str(error) or f"no answer within {self._timeout:g} s"
         return "it knows no leader" if response.status >= 500 or body.strip() == b'""' else ""
 
     @property
     def _address(self) -> str:
-        return self._addresses[self._turn % len(self._addresses)]
+        return self._addresses[self._endpoint_index % len(self._addresses)]
 
-    async def _call(self, method: str, path: str, body: bytes | None, accepted: Set[int], *, repeat: bool) -> Answer:
+    async def _call(
+        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, idempotent: bool
+    ) -> Answer:
+        """Wait for a free connection and make the call. `idempotent` allows a retry even if the outcome is unknown."""
         try:
-            async with asyncio.timeout(self._seconds):
-                await self._free.acquire()
+            async with asyncio.timeout(self._timeout):
+                await self._connection_slots.acquire()
         except TimeoutError:
             raise Unavailable(
-                f"Consul at {self._address} is overloaded: calls wait for more than {self._seconds:g} s"
+                f"Consul at {self._address} is overloaded: calls wait for more than {self._timeout:g} s"
             ) from None
         try:
-            return await self._call_any(method, path, body, accepted, repeat=repeat)
+            return await self._call_any(method, path, body, accepted, idempotent=idempotent)
         finally:
-            self._free.release()
+            self._connection_slots.release()
 
     async def _call_any(
-        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, repeat: bool
+        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, idempotent: bool
     ) -> Answer:
-        """Call one machine after the other until one answers."""
+        """Call one endpoint after the other until an endpoint responds."""
         reasons: list[str] = []
-        pause, end = _PAUSE, time.monotonic() + self._seconds
+        backoff = Backoff(_FIRST_THROTTLE_DELAY_SECONDS, math.inf)
+        deadline = time.monotonic() + self._timeout
         while len(reasons) < len(self._addresses):
             address = self._address
             try:
-                if repeat or body is None:
-                    return await self._try(method, path, body, accepted, self._seconds)
-                return await self._try_once(path, body, accepted)
-            except _Throttled as error:
-                if time.monotonic() + pause > end:
-                    raise Unavailable(f"Consul at {address} limits requests: {error.why}") from error
+                if idempotent or body is None:
+                    return await self._request(method, path, body, accepted, self._timeout)
+                return await self._write_once(path, body, accepted)
+            except _ThrottledError as error:
+                pause = backoff.next_delay()
+                if time.monotonic() + pause > deadline:
+                    raise Unavailable(f"Consul at {address} limits requests: {error}") from error
                 await asyncio.sleep(pause)
-                pause *= 2
             except CallFailed as error:
-                if error.failure is not Failure.RETRY and not (repeat and error.failure is Failure.UNKNOWN):
+                if error.failure is not Failure.RETRY and not (idempotent and error.failure is Failure.UNKNOWN):
                     raise
-                reasons.append(f"{address}: {error.why}")
+                reasons.append(f"{address}: {error}")
         raise Unavailable(f"Consul can't be reached: {'; '.join(reasons)}")
 
-    async def _try_once(self, path: str, body: bytes, accepted: Set[int]) -> Answer:
-        """Send a PUT over a connection that has answered before: a machine, or a proxy in front of it, may accept a
-        connection and then reject requests. Raises CallFailed."""
-        for _ in range(_PROBES):
+    async def _write_once(self, path: str, body: bytes, accepted: Set[int]) -> Answer:
+        """Send a PUT over a connection that has worked before. An endpoint, or a proxy in front of it, may accept a
+        connection and then drop the request, and the write's outcome would be unknown. Raises ConsulCallError."""
+        for _ in range(_MAX_PROBES):
             try:
-                return await self._try("PUT", path, _Once(body), accepted, self._seconds)
-            except _NewConnection:
+                return await self._request("PUT", path, _SendOnceBody(body), accepted, self._timeout)
+            except _NewConnectionError:
                 await self._probe()
-        return await self._try(
-            "PUT", path, _Once(body), accepted, self._seconds, over_any=True
-        )  # the machine keeps no connections open
+        # The endpoint doesn't keep connections open, so there is no tested connection to use.
+        return await self._request("PUT", path, _SendOnceBody(body), accepted, self._timeout, may_connect=True)
 
     async def _probe(self) -> None:
-        """Check that the current machine can serve calls. Raises CallFailed, always with RETRY."""
-        turn = self._turn
+        """Check that the current endpoint can serve calls. Raises ConsulCallError, always of the kind RETRY."""
+        index = self._endpoint_index
         try:
-            answer = await self._try("GET", "status/leader", None, {200}, self._connect_timeout)
-        except _Throttled:
+            answer = await self._request("GET", "status/leader", None, {200}, self._connect_timeout)
+        except _ThrottledError:
             raise
         except CallFailed as error:
-            raise CallFailed(Failure.RETRY, error.why) from error
+            raise CallFailed(Failure.RETRY, str(error)) from error
         if answer.body.strip() == b'""':
-            failed = CallFailed(Failure.RETRY, "No cluster leader")
-            self._leave(turn, failed)
-            raise failed
+            call_error = CallFailed(Failure.RETRY, "No cluster leader")
+            self._fail_over(index, call_error)
+            raise call_error
 
-    async def _try(
+    async def _request(
         self,
         method: str,
         path: str,
-        body: bytes | _Once | None,
+        body: bytes | _SendOnceBody | None,
         accepted: Set[int],
         seconds: float,
         *,
-        over_any: bool = False,
+        may_connect: bool = False,
     ) -> Answer:
-        """Call the current machine. If it fails, the next machine becomes the current one."""
+        """Call the current endpoint. If the endpoint fails, switch to the next endpoint for later calls."""
         if self._session.closed:
             raise CallFailed(Failure.REJECTED, "the store is closed")
-        turn = self._turn
-        url = self._urls[turn % len(self._urls)] + path
+        index = self._endpoint_index
+        url = self._urls[index % len(self._urls)] + path
         limit = aiohttp.ClientTimeout(
-            total=seconds if body is None or isinstance(body, _Once) else seconds * _READING,
+            total=seconds if body is None or isinstance(body, _SendOnceBody) else seconds * _READ_TIMEOUT_FACTOR,
             sock_connect=self._connect_timeout,
             sock_read=seconds,
         )
-        kept_only = isinstance(body, _Once) and not over_any
+        must_reuse_connection = isinstance(body, _SendOnceBody) and not may_connect
         try:
             async with self._session.request(
-                method, url, data=body, timeout=limit, allow_redirects=False, trace_request_ctx=kept_only
+                method, url, data=body, timeout=limit, allow_redirects=False, trace_request_ctx=must_reuse_connection
             ) as response:
                 filtered = response.headers.get("X-Consul-Results-Filtered-By-ACLs") == "true"
                 answer = Answer(response.status, await response.read(), filtered)
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-            failed = CallFailed(Failure.RETRY, str(error) or "it does not accept connections")
+            call_error = CallFailed(Failure.RETRY, str(error) or "it does not accept connections")
         except TimeoutError:
-            failed = CallFailed(Failure.UNKNOWN, f"no answer within {seconds:g} s")
+            call_error = CallFailed(Failure.UNKNOWN, f"no answer within {seconds:g} s")
         except (aiohttp.ClientError, OSError) as error:
-            failed = CallFailed(Failure.UNKNOWN, str(error) or "it dropped the connection")
+            call_error = CallFailed(Failure.UNKNOWN, str(error) or "it dropped the connection")
         else:
             if answer.status in accepted:
-                if turn == self._turn and not self._answers:
+                if index == self._endpoint_index and not self._is_responding:
                     log.info("Consul at %s answers", self._address)
-                    self._answers = True
+                    self._is_responding = True
                 return answer
-            failed = _failed(answer)
-        if failed.failure is not Failure.REJECTED and not isinstance(failed, _Throttled):
-            self._leave(turn, failed)
-        raise failed
+            call_error = _classify_response(answer)
+        if call_error.failure is not Failure.REJECTED and not isinstance(call_error, _ThrottledError):
+            self._fail_over(index, call_error)
+        raise call_error
 
-    def _leave(self, turn: int, failed: CallFailed) -> None:
-        """Use the next machine from now on, unless another call has already switched."""
-        if turn == self._turn:
-            level = (
-                logging.WARNING if self._answers else logging.DEBUG
-            )  # don't warn again and again while no machine answers
-            log.log(level, "giving up the connection to Consul at %s: %s", self._address, failed.why)
-            self._turn += 1
-            self._answers = False
+    def _fail_over(self, index: int, call_error: CallFailed) -> None:
+        """Use the next endpoint from now on, unless another call has already switched."""
+        if index == self._endpoint_index:
+            # Only the first failure is a warning, or the log would fill up while no endpoint responds.
+            level = logging.WARNING if self._is_responding else logging.DEBUG
+            log.log(level, "giving up the connection to Consul at %s: %s", self._address, call_error)
+            self._endpoint_index += 1
+            self._is_responding = False
 
 
 async def _on_connect(
     _: aiohttp.ClientSession, context: SimpleNamespace, __: aiohttp.TraceConnectionCreateStartParams
 ) -> None:
-    """aiohttp calls this before it makes a connection."""
+    """Abort a request that may only use an existing connection. aiohttp calls this hook before it connects."""
     if context.trace_request_ctx:
-        raise _NewConnection
+        raise _NewConnectionError
 
 
-def _failed(answer: Answer) -> CallFailed:
-    """Classify an unexpected answer. Consul's texts are more specific than its status codes."""
+def _classify_response(answer: Answer) -> CallFailed:
+    """Classify an unexpected response. Consul's texts are more specific than its status codes."""
     text = answer.body.decode(errors="replace").strip()[:300] or f"status {answer.status}"
-    if answer.status == 429 or _THROTTLED in text:
-        return _Throttled(f"{text} (raise 'limits' in Consul's configuration)")
-    if answer.status in _REJECTED:
+    if answer.status == 429 or _RATE_LIMIT_TEXT in text:
+        return _ThrottledError(f"{text} (raise 'limits' in Consul's configuration)")
+    if answer.status in _REJECTED_STATUSES:
         if answer.status in (404, 405):
             text = f"status {answer.status}: is it Consul 1.0 or later?"
         elif answer.status == 403:
             text += "; Consul has no such token" if "ACL not found" in text else f"; {NEEDED}"
         return CallFailed(Failure.REJECTED, text)
-    if _FULL in text:
+    if _DISK_FULL_TEXT in text:
         return CallFailed(Failure.FULL, text)
-    done_nothing = any(words in text for words in _NOTHING_DONE)
+    done_nothing = any(words in text for words in _NOT_APPLIED_TEXTS)
     return CallFailed(Failure.RETRY if done_nothing else Failure.UNKNOWN, text)
 
 

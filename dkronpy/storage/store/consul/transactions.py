@@ -1,5 +1,5 @@
-"""Consul's transactions, in its JSON. Keys travel only in request bodies, which take any text; in a request's path,
-Consul rejects control characters."""
+"""Sends transactions to Consul's `/v1/txn` API for the Consul store. Single keys are read this way too, because Consul
+accepts any key in a request's body, but rejects control characters in a request's path."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
     from dkronpy.storage.store.consul.machines import Machines
 
 MAX_BODY: Final = 512 * 1024
-"""The largest request in bytes (`txn_max_req_len`; `kv_max_value_size` in older versions)."""
+"""Consul's limit for a request: `txn_max_req_len`, or `kv_max_value_size` in older versions."""
 
-_ANSWERS: Final = frozenset({200, 409})
-_FOUND_OR_NOT: Final = frozenset({200, 404})
-_PLAIN: Final = re.compile(r"[A-Za-z0-9_/:-]*")
-"""The beginning of a prefix that means the same in a request's path."""
+_TRANSACTION_STATUSES: Final = frozenset({200, 409})
+_LISTING_STATUSES: Final = frozenset({200, 404})
+_URL_SAFE_PATTERN: Final = re.compile(r"[A-Za-z0-9_/:-]*")
+"""Matches the leading part of a key prefix that needs no escaping in a URL."""
 
 
 class Op(msgspec.Struct, omit_defaults=True, rename="pascal"):
@@ -43,23 +43,23 @@ class Pair(msgspec.Struct, rename="pascal"):
     modify_index: int
 
 
-class _Step(msgspec.Struct, rename={"op": "KV"}):
+class _TxnOperation(msgspec.Struct, rename={"op": "KV"}):
     op: Op
 
 
-class _Result(msgspec.Struct, rename={"pair": "KV"}):
+class _TxnResult(msgspec.Struct, rename={"pair": "KV"}):
     pair: Pair
 
 
 class Problem(msgspec.Struct, rename="pascal"):
-    """Why Consul rejected a transaction: the problem with operation number `op_index`."""
+    """The reason why Consul rejected the operation at `op_index` of a transaction. `what` is Consul's message."""
 
     op_index: int
     what: str
 
 
-class _Outcome(msgspec.Struct, rename="pascal"):
-    results: list[_Result] | None = None
+class _TxnResponse(msgspec.Struct, rename="pascal"):
+    results: list[_TxnResult] | None = None
     errors: list[Problem] | None = None
 
 
@@ -72,28 +72,26 @@ class TransactionRejected(Exception):
 
 
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(_Outcome).decode
+_decode: Final = msgspec.json.Decoder(_TxnResponse).decode
 
 
 def encode(ops: Sequence[Op]) -> bytes:
     """Return the body of a request."""
-    return _encode([_Step(op) for op in ops])
+    return _encode([_TxnOperation(op) for op in ops])
 
 
-async def write(machines: Machines, body: bytes, *, first: bool = False) -> list[Pair]:
-    """Send a transaction and return the answer to each operation that has one. For `first` see `Machines.write`.
-
-    Raises TransactionRejected, StoreFull, Unavailable, OutcomeUnknown.
-    """
+async def write(endpoints: Machines, body: bytes, *, first: bool = False) -> list[Pair]:
+    """Send a transaction and return the results of its operations. With `priority`, don't wait for other calls. Raises
+    TransactionRejectedError, StoreFullError, StoreUnavailableError or OutcomeUnknownError."""
     try:
-        answer = await machines.write("txn", body, accepted=_ANSWERS, first=first)
+        response = await endpoints.write("txn", body, accepted=_TRANSACTION_STATUSES, first=first)
     except CallFailed as error:
         if error.failure is Failure.UNKNOWN:
-            raise OutcomeUnknown(f"Consul did not answer a commit: {error.why}") from error
+            raise OutcomeUnknown(f"Consul did not answer a commit: {error}") from error
         if error.failure is Failure.FULL:
-            raise StoreFull(f"the disk of Consul's leader is full: free some space there ({error.why})") from error
-        raise Unavailable(f"Consul rejected a commit: {error.why}") from error
-    return _pairs(answer.body)
+            raise StoreFull(f"the disk of Consul's leader is full: free some space there ({error})") from error
+        raise Unavailable(f"Consul rejected a commit: {error}") from error
+    return _parse_results(response.body)
 
 
 def denied(key: str) -> Unavailable:
@@ -101,43 +99,42 @@ def denied(key: str) -> Unavailable:
     return Unavailable(f"Consul denied access to {key!r}; {NEEDED}")
 
 
-async def read(machines: Machines, *ops: Op) -> list[Pair]:
-    """Send a transaction that only reads, all in one consistent state. `get` operations come first. Raises
-    TransactionRejected and Unavailable.
+async def read(endpoints: Machines, *ops: Op) -> list[Pair]:
+    """Send a read-only transaction, which sees one consistent state. The `get` operations must come first in `ops`.
+    Raises TransactionRejectedError or StoreUnavailableError.
 
-    Consul leaves out keys that the token may not read. A missing `get` is noticed here; see `read_tree` for trees.
-    """
+    Consul leaves out keys that the token may not read. This function detects that for `get`, `read_tree` for a
+    prefix."""
     try:
-        answer = await machines.read("txn?consistent", encode(ops), accepted=_ANSWERS)
+        response = await endpoints.read("txn?consistent", encode(ops), accepted=_TRANSACTION_STATUSES)
     except CallFailed as error:
         what = "rejected" if error.failure is Failure.REJECTED else "did not answer"
-        raise Unavailable(f"Consul {what} a read: {error.why}") from error
-    pairs = _pairs(answer.body, ops)
+        raise Unavailable(f"Consul {what} a read: {error}") from error
+    pairs = _parse_results(response.body, ops)
     for number, op in enumerate(ops):
         if op.verb == "get" and (number >= len(pairs) or pairs[number].key != op.key):
             raise denied(op.key)
     return pairs
 
 
-async def read_tree(machines: Machines, *gets: Op, prefix: str) -> list[Pair]:
-    """Return the answers to `gets`, then all keys that start with `prefix`. Raises TransactionRejected, and Unavailable
-    if the token may not read all of them: missing keys would look as if they were deleted.
-
-    Consul doesn't say so of transactions, but of lists of names, since version 1.11."""
-    pairs = await read(machines, *gets, Op("get-tree", prefix))
-    plain = _PLAIN.match(prefix)
-    folder = plain[0] if plain else ""
+async def read_tree(endpoints: Machines, *gets: Op, prefix: str) -> list[Pair]:
+    """Return the results of `gets`, then all keys that start with `prefix`. Raises TransactionRejectedError, and
+    StoreUnavailableError if the token may not read all of these keys, because the hidden keys would appear deleted."""
+    pairs = await read(endpoints, *gets, Op("get-tree", prefix))
+    # Consul doesn't report hidden keys in a transaction. Since version 1.11 it does so in a listing of key names.
+    url_safe = _URL_SAFE_PATTERN.match(prefix)
+    folder = url_safe[0] if url_safe else ""
     try:
-        names = await machines.get(f"{kv_path(folder)}?keys&separator=/&consistent", accepted=_FOUND_OR_NOT)
+        names = await endpoints.get(f"{kv_path(folder)}?keys&separator=/&consistent", accepted=_LISTING_STATUSES)
     except CallFailed as error:
-        raise Unavailable(f"Consul did not answer a read: {error.why}") from error
+        raise Unavailable(f"Consul did not answer a read: {error}") from error
     if names.filtered:
         raise denied(folder)
     return pairs
 
 
-def _pairs(body: bytes, ops: Sequence[Op] = ()) -> list[Pair]:
-    """Return the answers. If the token is rejected, the error names the key in `ops`."""
+def _parse_results(body: bytes, ops: Sequence[Op] = ()) -> list[Pair]:
+    """Return the results in a transaction's response. `ops` only serves to name the key if access is denied."""
     try:
         outcome = _decode(body)
     except msgspec.DecodeError as error:

@@ -1,10 +1,13 @@
-"""Combines commits into DynamoDB transactions, and derives each commit's outcome from the answer. No I/O.
+"""Combines commits into DynamoDB transactions, and derives each commit's outcome from the response. It does no I/O.
 
-A revision is the number of its transaction times `PLACES`, plus the commit's place in that transaction. The table has
-three partitions: `keys`; `head`, one item with the newest revision; and `log`, a ring in which transaction n overwrites
-transaction n - `RING`, so nothing needs trimming. Each transaction that changes something replaces the head on the
-condition that it still has the expected revision. So transactions take effect one after another.
-"""
+A revision is the number of its transaction times `REVISIONS_PER_TRANSACTION`, plus the commit's index in that
+transaction. The table has three partitions: `keys`; `head`, one item with the newest revision; and `log`, a ring in
+which transaction n overwrites transaction n - `LOG_RING_SLOTS`, so nothing needs trimming. Each transaction that
+changes something replaces the head on the condition that it still has the expected revision. So transactions take
+effect one after another.
+
+The attributes of items are `p` (partition), `k` (sort key), `v` (value), `r` (revision), `f` (format version), and in
+the log `i` (the transaction's token) and `e` (its events)."""
 
 from __future__ import annotations
 
@@ -16,31 +19,39 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.storage.store.contract import Conflict, Delete, Event, Guard, Operation, Put, TooLarge, check_size
+from dkronpy.storage.store.contract import (
+    Conflict,
+    Delete,
+    Event,
+    Guard,
+    Operation,
+    Put,
+    TooLarge,
+    check_size,
+    operation_bytes,
+)
 
 PLACES: Final = 128
-"""The number of revisions reserved for one transaction: more than it has items."""
+"""The number of revisions that are reserved for one transaction. A transaction always has fewer items."""
 RING: Final = 8192
-"""The number of transactions in the log."""
 FORMAT: Final = 1
 """The version of the table's format, kept in the head."""
 MAX_KEY: Final = 1000
-"""The longest key in bytes. DynamoDB allows 1,024, and a listing needs a few of them."""
+"""DynamoDB allows 1,024 bytes in a sort key, and the range of a listing needs a few of them."""
 MAX_ITEMS: Final = 100
 """DynamoDB's limit for one transaction."""
 MAX_BATCH_BYTES: Final = 300_000
-"""The bytes of keys and values in one transaction. Its item in the log holds them all, and an item may have 400 kB."""
+"""The size of all keys and values in one transaction. One log item holds them all, and an item may have 400 kB."""
 
 HEAD: Final[Mapping[str, Any]] = {"p": {"S": "head"}, "k": {"B": b"head"}}
-"""The key of the head."""
-_CONTENTION: Final = frozenset({"TransactionConflict", "ThrottlingError", "ProvisionedThroughputExceeded"})
-_FAILED_CONDITION: Final = "ConditionalCheckFailed"
+_CONTENTION_CODES: Final = frozenset({"TransactionConflict", "ThrottlingError", "ProvisionedThroughputExceeded"})
+_FAILED_CONDITION_CODE: Final = "ConditionalCheckFailed"
 
 Item = dict[str, Any]
 """An item or a part of one, in DynamoDB's JSON."""
-_Change = tuple[str, bytes | None, int]
+_LoggedChange = tuple[str, bytes | None, int]
 _encode: Final = msgspec.msgpack.Encoder().encode
-_decode: Final = msgspec.msgpack.Decoder(list[_Change]).decode
+_decode: Final = msgspec.msgpack.Decoder(list[_LoggedChange]).decode
 
 
 def number(revision: int) -> int:
@@ -54,8 +65,8 @@ def slot(transaction: int) -> Item:
 
 
 def sort_key(key: str) -> bytes:
-    """Return a key as DynamoDB sorts it: by bytes, which is the order of code points. The first byte allows the key
-    ""."""
+    """Return the sort key for a key of the store. DynamoDB sorts by bytes, which for UTF-8 is the order of code points.
+    The prefix is there because a sort key can't be empty."""
     return b"k" + key.encode()
 
 
@@ -65,7 +76,7 @@ def item_key(key: str) -> Item:
 
 
 def revision_of(item: Item | None) -> int:
-    """Return an item's revision; 0 without an item."""
+    """Return an item's revision, or 0 without an item."""
     return int(item["r"]["N"]) if item else 0
 
 
@@ -78,10 +89,10 @@ def logged(item: Item) -> list[tuple[Event, ...]]:
 
 
 @dataclass(slots=True)
-class _Part:
-    """A commit's part for one key. `wanted` holds the revisions that guards require."""
+class _KeyPart:
+    """A commit's guards and operation for one key. `required` holds the revisions that the guards require."""
 
-    wanted: list[int]
+    required: list[int]
     operation: Operation | None = None
 
 
@@ -91,20 +102,21 @@ class WaitingCommit:
     __slots__ = ("_absent", "future", "guards", "operations", "parts", "size")
 
     def __init__(self, guards: Sequence[Guard], operations: Sequence[Operation], future: asyncio.Future[int]) -> None:
-        """Raises TooLarge, and ValueError for a key that has no UTF-8 form."""
+        """Raises CommitTooLargeError, and ValueError for a key that has no UTF-8 form."""
         check_size(guards, operations)
         self.guards = guards
         self.operations = operations
         self.future = future
-        self.size = sum(len(op.key.encode()) + (len(op.value) if isinstance(op, Put) else 0) for op in operations)
-        self.parts: dict[str, _Part] = {}
+        self.size = sum(map(operation_bytes, operations))
+        self.parts: dict[str, _KeyPart] = {}
         self._absent: set[str] = set()
+        """The keys to delete that an earlier attempt found to be absent."""
         for guard in guards:
-            wanted = self.parts.setdefault(guard.key, _Part([])).wanted
-            if guard.revision not in wanted:
-                wanted.append(guard.revision)
+            required = self.parts.setdefault(guard.key, _KeyPart([])).required
+            if guard.revision not in required:
+                required.append(guard.revision)
         for operation in operations:
-            self.parts.setdefault(operation.key, _Part([])).operation = operation
+            self.parts.setdefault(operation.key, _KeyPart([])).operation = operation
         for key in self.parts:
             if len(key.encode()) > MAX_KEY:
                 raise TooLarge(f"DynamoDB keys can have at most {MAX_KEY} bytes; {key[:40]!r}... is longer")
@@ -114,33 +126,37 @@ class WaitingCommit:
         whether a deletion changed anything. So the transaction requires that the key exists, and is retried if it
         doesn't."""
         part = self.parts[key]
-        return isinstance(part.operation, Delete) and (0 not in part.wanted if part.wanted else key not in self._absent)
+        if not isinstance(part.operation, Delete):
+            return False
+        return 0 not in part.required if part.required else key not in self._absent
 
-    def found(self, found: Mapping[str, int]) -> Conflict | None:
-        """Return why the commit can't be written. `found` holds the true revisions of the keys whose conditions failed.
-        None: only the guess about a deletion was wrong, so the commit can be retried."""
+    def found(self, actual: Mapping[str, int]) -> Conflict | None:
+        """Return the conflict if a guard of this commit failed. `actual` holds the true revisions of the keys whose
+        conditions failed. If no guard failed, remember which keys exist for the next attempt, and return None."""
         for guard in self.guards:
-            if found.get(guard.key, guard.revision) != guard.revision:
+            if actual.get(guard.key, guard.revision) != guard.revision:
                 return Conflict(guard.key)
-        for key in self.parts.keys() & found.keys():
-            (self._absent.discard if found[key] else self._absent.add)(key)
+        for key in self.parts.keys() & actual.keys():
+            if actual[key]:
+                self._absent.discard(key)
+            else:
+                self._absent.add(key)
         return None
 
 
 class Attempt:
-    """One transaction for a batch, as it is sent. It expects the head to be at revision `before` and moves it to
-    `revision`; `revisions` are those of the commits, in order."""
+    """One attempt to write a batch of commits as a transaction. It expects the head to be at the revision `before` and
+    moves the head to `revision`. `revisions` has the revision of each commit, in order."""
 
     def __init__(self, commits: Sequence[WaitingCommit], parts: Sequence[str], before: int) -> None:
         self.token = secrets.token_hex(16)
-        """Identifies the transaction: DynamoDB carries out only one with the same token, and the log's item stores
-        it."""
+        """The transaction's id, which its log item stores. DynamoDB carries out only one transaction per token."""
         self.before = before
         self.revision = before
         self.revisions: list[int] = []
         self.events: list[tuple[Event, ...]] = []
         self.doubtful = False
-        """Whether DynamoDB may have carried it out without this process knowing."""
+        """Whether DynamoDB may have carried out the transaction without this process knowing."""
         self._parts = parts
         for commit in commits:
             events: list[Event] = []
@@ -155,35 +171,35 @@ class Attempt:
                 self.revision = revision
             self.revisions.append(self.revision)
         self._written = {event.key: event.revision for events in self.events for event in events}
-        self._items = self._head()
-        self._leading = len(self._items)
+        self._items = self._build_head_items()
+        self._head_item_count = len(self._items)
         done: set[str] = set()
         for commit in commits:
-            self._items += [self._item(commit, key) for key in commit.parts if key not in done]
+            self._items += [self._build_item(commit, key) for key in commit.parts if key not in done]
             done |= commit.parts.keys()
 
     @property
     def number(self) -> int:
-        """The transaction's number."""
         return number(self.revision)
 
     def items(self, table: str) -> list[Item]:
         """Return the transaction's items in DynamoDB's form."""
-        return [{kind: {"TableName": table, **rest}} for kind, rest in self._items]
+        return [{kind: {"TableName": table, **fields}} for kind, fields in self._items]
 
     def found(self, reasons: Sequence[Item]) -> tuple[int | None, dict[str, int], bool]:
         """Return why DynamoDB cancelled the transaction: the head's revision if it was not the expected one, the
         revisions of the keys whose conditions failed, and whether other transactions interfered."""
-        failed = [reason.get("Code") == _FAILED_CONDITION for reason in reasons]
+        failed = [reason.get("Code") == _FAILED_CONDITION_CODE for reason in reasons]
         revisions = [revision_of(reason.get("Item")) for reason in reasons]
-        keys = zip(self._parts, failed[self._leading :], revisions[self._leading :], strict=True)
+        keys = zip(self._parts, failed[self._head_item_count :], revisions[self._head_item_count :], strict=True)
         return (
             revisions[0] if failed[0] else None,
-            {key: revision for key, wrong, revision in keys if wrong},
-            any(reason.get("Code") in _CONTENTION for reason in reasons),
+            {key: revision for key, has_failed, revision in keys if has_failed},
+            any(reason.get("Code") in _CONTENTION_CODES for reason in reasons),
         )
 
-    def _head(self) -> list[tuple[str, Item]]:
+    def _build_head_items(self) -> list[tuple[str, Item]]:
+        """Return the items that check the head and, if anything changes, replace the head and add to the log."""
         expected: Item = {
             "ConditionExpression": "r = :r",
             "ExpressionAttributeValues": {":r": {"N": str(self.before)}},
@@ -196,22 +212,24 @@ class Attempt:
         entry = {**slot(self.number), "r": revision, "i": {"S": self.token}, "e": {"B": _encode(changes)}}
         return [("Put", {"Item": head_item(self.revision), **expected}), ("Put", {"Item": entry})]
 
-    def _item(self, commit: WaitingCommit, key: str) -> tuple[str, Item]:
+    def _build_item(self, commit: WaitingCommit, key: str) -> tuple[str, Item]:
         part = commit.parts[key]
-        conditions = [f"r = :r{n}" if revision else "attribute_not_exists(r)" for n, revision in enumerate(part.wanted)]
-        values: Item = {f":r{n}": {"N": str(revision)} for n, revision in enumerate(part.wanted) if revision}
+        conditions = [
+            f"r = :r{n}" if revision else "attribute_not_exists(r)" for n, revision in enumerate(part.required)
+        ]
+        values: Item = {f":r{n}": {"N": str(revision)} for n, revision in enumerate(part.required) if revision}
         if isinstance(part.operation, Delete) and not conditions:
             conditions = ["attribute_exists(r)" if commit.deletes(key) else "attribute_not_exists(r)"]
-        rest: Item = {}
+        fields: Item = {}
         if conditions:
-            rest["ConditionExpression"] = " AND ".join(conditions)
-            rest["ReturnValuesOnConditionCheckFailure"] = "ALL_OLD"
+            fields["ConditionExpression"] = " AND ".join(conditions)
+            fields["ReturnValuesOnConditionCheckFailure"] = "ALL_OLD"
         if values:
-            rest["ExpressionAttributeValues"] = values
+            fields["ExpressionAttributeValues"] = values
         if isinstance(part.operation, Put):
             value = {"v": {"B": part.operation.value}, "r": {"N": str(self._written[key])}}
-            return "Put", {"Item": {**item_key(key), **value}, **rest}
-        return "Delete" if commit.deletes(key) else "ConditionCheck", {"Key": item_key(key), **rest}
+            return "Put", {"Item": {**item_key(key), **value}, **fields}
+        return "Delete" if commit.deletes(key) else "ConditionCheck", {"Key": item_key(key), **fields}
 
 
 def head_item(revision: int) -> Item:
@@ -224,19 +242,20 @@ class Batch:
 
     def __init__(self) -> None:
         self.commits: list[WaitingCommit] = []
-        self._parts: dict[str, _Part] = {}
+        self._parts: dict[str, _KeyPart] = {}
         self._size = 0
 
     def add(self, commit: WaitingCommit) -> bool:
         """Add a commit if there is room and it has no key in common with the others, because DynamoDB accepts a key
         only once in a transaction. Commits may share a guard on a key that none of them writes."""
+        # Two items of the transaction are reserved for the head and the log.
         if len(self._parts.keys() | commit.parts.keys()) > MAX_ITEMS - 2 or (
             self.commits and self._size + commit.size > MAX_BATCH_BYTES
         ):
             return False
         for key in self._parts.keys() & commit.parts.keys():
-            here, there = self._parts[key], commit.parts[key]
-            if here.operation or there.operation or here.wanted != there.wanted:
+            existing, added = self._parts[key], commit.parts[key]
+            if existing.operation or added.operation or existing.required != added.required:
                 return False
         self.commits.append(commit)
         self._parts |= commit.parts
@@ -247,14 +266,14 @@ class Batch:
         """Return a transaction for these commits that follows revision `before`."""
         return Attempt(self.commits, [*self._parts], before)
 
-    def drop(self, found: Mapping[str, int]) -> list[tuple[WaitingCommit, Conflict]]:
+    def drop(self, actual: Mapping[str, int]) -> list[tuple[WaitingCommit, Conflict]]:
         """Remove and return the commits that can't be written. `found` holds the true revisions of the keys whose
         conditions failed."""
-        judged = [(commit, commit.found(found)) for commit in self.commits]
-        kept = [commit for commit, conflict in judged if conflict is None]
+        outcomes = [(commit, commit.found(actual)) for commit in self.commits]
+        kept = [commit for commit, conflict in outcomes if conflict is None]
         self.commits = []
         self._parts = {}
         self._size = 0
         for commit in kept:
             self.add(commit)
-        return [(commit, conflict) for commit, conflict in judged if conflict is not None]
+        return [(commit, conflict) for commit, conflict in outcomes if conflict is not None]

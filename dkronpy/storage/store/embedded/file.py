@@ -1,4 +1,4 @@
-"""Creates and checks the embedded store's file, and explains its errors."""
+"""Creates and checks the SQLite file of the embedded store, and translates SQLite's errors into store errors."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import errno
 import os
 import sqlite3
 import tempfile
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING
 
 from dkronpy.storage.store.contract import StoreError, StoreFull, Unavailable
@@ -22,30 +22,32 @@ BUSY_SECONDS = 5.0
 """How long to wait for another program's lock on the file."""
 
 _APPLICATION_ID = 0x646B726E  # "dkrn"
-_FORMAT = 1
-_MOVED = 1 << 30
-"""The format of an empty file that stands for a store in etcd. All releases take it for a newer one."""
+_FORMAT_VERSION = 1
+_MOVED_FORMAT_VERSION = 1 << 30
+"""The format version of the empty file that is left behind when the store has moved to etcd. Every release refuses to
+open it, because it seems to come from a newer release."""
 # Not WITHOUT ROWID: values of 1 kB and more would overflow the index's pages, which doubles the data written.
-_SCHEMA = f"""
+_SCHEMA_SQL = f"""
 BEGIN IMMEDIATE;
 CREATE TABLE kv (key TEXT NOT NULL PRIMARY KEY, value BLOB NOT NULL, revision INTEGER NOT NULL);
 CREATE TABLE meta (revision INTEGER NOT NULL);
 INSERT INTO meta VALUES (0);
 PRAGMA application_id = {_APPLICATION_ID};
-PRAGMA user_version = {_FORMAT};
+PRAGMA user_version = {_FORMAT_VERSION};
 COMMIT;
 """
 
-_NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+_NO_SPACE_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _PROBE_BYTES = 1 << 16
 
 
 def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], int]:
-    """Return `connections` connections, each for one thread at a time, and the newest revision. A missing file is
-    created, readable only by its owner. Raises Unavailable or StoreFull."""
+    """Open the file `connections` times, and return the connections and the newest revision. Only one thread at a time
+    may use a connection. A missing file is created, readable only by its owner. Raises StoreUnavailableError or
+    StoreFullError."""
     with ExitStack() as undo:
         try:
-            _create(path)
+            _create_private_file(path)
             opened = [undo.enter_context(closing(_connect(path))) for _ in range(connections)]
             revision = _prepare(opened[0], path)
             for suffix in ("", "-wal", "-shm"):
@@ -59,23 +61,22 @@ def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], i
 def mark_as_moved(path: Path) -> None:
     """Create a file that says that the store has moved to etcd. Raises OSError."""
     with closing(sqlite3.connect(":memory:")) as db:
-        db.executescript(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {_MOVED};")
-        _create(path)
+        db.executescript(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {_MOVED_FORMAT_VERSION};")
+        _create_private_file(path)
         path.write_bytes(db.serialize())
 
 
 def has_moved(path: Path) -> bool:
-    """Whether `mark_as_moved` has made this file. Raises OSError."""
+    """Return whether `mark_as_moved` has made this file. Raises OSError."""
     if not path.is_file() or path.stat().st_size > _PROBE_BYTES or path.with_name(f"{path.name}-wal").exists():
         return False  # closing a file that this process has open in SQLite would release its locks
-    return path.read_bytes()[60:64] == _MOVED.to_bytes(4)
+    # These bytes of SQLite's file header hold `user_version`.
+    return path.read_bytes()[60:64] == _MOVED_FORMAT_VERSION.to_bytes(4)
 
 
-def _create(path: Path) -> None:
-    try:
+def _create_private_file(path: Path) -> None:
+    with suppress(FileExistsError):
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
-    except FileExistsError:
-        return
 
 
 def _connect(path: Path) -> sqlite3.Connection:
@@ -91,18 +92,18 @@ def _prepare(db: sqlite3.Connection, path: Path) -> int:
         db.execute(query).fetchone()[0]
         for query in ("PRAGMA application_id", "PRAGMA user_version", "SELECT count(*) FROM sqlite_master")
     )
-    new = application == 0 and tables == 0
-    if not new and application != _APPLICATION_ID:
+    is_new = application == 0 and tables == 0
+    if not is_new and application != _APPLICATION_ID:
         raise Unavailable(f"{path} is a database of another program: move it away, or choose another data directory")
-    if version > _FORMAT:
+    if version > _FORMAT_VERSION:
         raise Unavailable(f"{path} was written by a newer version of dkronpy: install that version or a later one")
     if db.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
         raise Unavailable(f"{path} is on a file system without shared memory: choose a data directory on a local disk")
-    if new:
-        db.executescript(_SCHEMA)
+    if is_new:
+        db.executescript(_SCHEMA_SQL)
     finding = db.execute("PRAGMA quick_check(1)").fetchone()[0]
     if finding != "ok":
-        raise _damaged(path, finding)
+        raise _corruption_error(path, finding)
     return db.execute("SELECT revision FROM meta").fetchone()[0]
 
 
@@ -119,31 +120,31 @@ def failure(error: Exception, path: Path) -> StoreError:
         case sqlite3.SQLITE_NOTADB:
             return Unavailable(f"{path} is not a database: restore it from a backup, or move it away to start empty")
         case sqlite3.SQLITE_CORRUPT:
-            return _damaged(path, str(error))
+            return _corruption_error(path, str(error))
         case _:
             return Unavailable(f"{path} can't be used: {error}")
 
 
-def _damaged(path: Path, finding: str) -> Unavailable:
+def _corruption_error(path: Path, finding: str) -> Unavailable:
     return Unavailable(f"{path} is damaged ({finding}): restore it from a backup")
 
 
 def is_full(error: Exception, path: Path) -> bool:
-    """Return whether the cause is a full disk or quota. SQLite does not always distinguish that from other write
-    errors."""
+    """Return whether a full disk or quota caused `error`. SQLite may report that as a general I/O error, so a test
+    write decides in that case."""
     if code(error) not in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN):
-        return code(error) == sqlite3.SQLITE_FULL or getattr(error, "errno", 0) in _NO_ROOM
+        return code(error) == sqlite3.SQLITE_FULL or getattr(error, "errno", 0) in _NO_SPACE_ERRNOS
     try:
         with tempfile.TemporaryFile(dir=path.parent, buffering=0) as probe:
             probe.write(bytes(_PROBE_BYTES))
             os.fsync(probe.fileno())
     except OSError as refused:
-        return refused.errno in _NO_ROOM
+        return refused.errno in _NO_SPACE_ERRNOS
     return False
 
 
 def has_little_room(path: Path) -> bool:
-    """Return whether the disk is nearly full. Raises OSError also if the file was removed: SQLite would keep writing to
-    a file that can no longer be opened. Takes a microsecond."""
+    """Return whether the disk is nearly full, which takes a microsecond. Raises OSError if the file was removed. That
+    is intended, because SQLite would keep writing to a file that nobody can open again."""
     disk = os.statvfs(path)
     return disk.f_bavail * disk.f_frsize < LITTLE_ROOM

@@ -45,13 +45,14 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MAX_BATCH = 256
-"""Once a transaction has this many commits, the others wait for the next one."""
-TURNS, GATHERING = 8, 0.004
-"""A commit waits for others for so many iterations of the event loop, or until so many seconds have passed."""
+"""Once a transaction has this many commits, further commits wait for the next transaction."""
+_GATHER_LOOP_ITERATIONS = 8
+_MAX_GATHER_SECONDS = 0.004
+"""A commit waits for other commits to share its transaction until it reaches either of these two limits."""
 
-_ROWS = 128  # rows per statement: SQLite binds at most 32,766 values, and long prepared statements use memory
-_SLICE = 100  # rows read at a time: takes well below 1 ms
-_LIST = """\
+_ROWS_PER_STATEMENT = 128  #  SQLite binds at most 32,766 values, and long prepared statements use memory
+_ROWS_PER_FETCH = 100  # reading this many rows takes well below 1 ms
+_LIST_SQL = """\
 SELECT NULL, NULL, revision FROM meta
 UNION ALL SELECT * FROM (SELECT key, value, revision FROM kv WHERE key >= ? AND key < ? ORDER BY key LIMIT ?)
 """
@@ -68,7 +69,8 @@ class SqliteStore(Store):
         self._opened: _OpenFile | None = None
 
     async def open(self) -> None:
-        """Raises Unavailable (the file can't be written, is damaged or belongs to another program) or StoreFull."""
+        """Open the file. Raises StoreFullError, or StoreUnavailableError if it is read-only, damaged or another
+        program's."""
         self._opened = await asyncio.to_thread(_start, self._path, asyncio.get_running_loop())
 
     async def close(self) -> None:
@@ -76,36 +78,33 @@ class SqliteStore(Store):
         if parts is None:
             return
         try:
-            async with parts.listing:
-                parts.lister.close()
-            parts.getter.close()
+            async with parts.list_lock:
+                parts.list_db.close()
+            parts.get_db.close()
             parts.writer.finish()
             await asyncio.to_thread(parts.writer.join)
         finally:
             parts.feed.close()
 
     async def get(self, key: str) -> Entry | None:
-        """Reads in the event loop's thread: that takes microseconds, and neither commits nor checkpoints block
-        readers."""
-        getter = self._require_open().getter
-        with self._reading():
-            row = getter.execute("SELECT value, revision FROM kv WHERE key = ?", (key,)).fetchone()
+        # This reads in the event loop's thread. It takes microseconds, and no commit or checkpoint blocks a reader.
+        get_db = self._require_open().get_db
+        with self._translate_errors():
+            row = get_db.execute("SELECT value, revision FROM kv WHERE key = ?", (key,)).fetchone()
         return None if row is None else Entry(key, *row)
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
-        """Also reads in the event loop's thread, in slices between which other tasks run. Another thread would compete
-        with a busy loop for the interpreter lock on every row."""
+        # This reads in the event loop's thread, in slices between which other tasks run. Another thread would compete
+        # with a busy loop for the interpreter lock on every row.
         parts = self._require_open()
-        async with parts.listing:
-            with self._reading():
-                return await _page(parts.lister, prefix, after, limit)
+        async with parts.list_lock:
+            with self._translate_errors():
+                return await _read_page(parts.list_db, prefix, after, limit)
 
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
         return self._require_open().feed.watch(prefix, revision)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        """Finishes even if the calling task is cancelled. Raises ValueError for a key that has no UTF-8 form (a lone
-        surrogate)."""
         check_size(guards, operations, self.max_parts)
         return await self._require_open().writer.submit(guards, operations)
 
@@ -115,7 +114,7 @@ class SqliteStore(Store):
         return self._opened
 
     @contextmanager
-    def _reading(self) -> Generator[None]:
+    def _translate_errors(self) -> Generator[None]:
         try:
             yield
         except sqlite3.Error as error:
@@ -128,34 +127,32 @@ def create(options: StoreOptions) -> Store:
 
 @dataclass(frozen=True, slots=True)
 class _OpenFile:
-    """The parts of an open store. The writer's connection closes last, because the last one makes a checkpoint."""
+    """The parts of an open store. The writer's connection closes last, because the last close runs a checkpoint."""
 
     feed: ChangeFeed
     writer: _WriterThread
-    getter: sqlite3.Connection
-    lister: sqlite3.Connection
-    listing: asyncio.Lock
-    """Held while `lister` is in a transaction."""
+    get_db: sqlite3.Connection
+    list_db: sqlite3.Connection
+    list_lock: asyncio.Lock
+    """The lock is held while `list_db` is in a transaction."""
 
 
 def _start(path: Path, loop: asyncio.AbstractEventLoop) -> _OpenFile:
-    (db, getter, lister), revision = open_file(path, 3)
+    (db, get_db, list_db), revision = open_file(path, 3)
     feed = ChangeFeed(revision)
     writer = _WriterThread(path, db, revision, loop, feed)
     writer.start()
-    return _OpenFile(feed, writer, getter, lister, asyncio.Lock())
+    return _OpenFile(feed, writer, get_db, list_db, asyncio.Lock())
 
 
-class _Commit:
+@dataclass(slots=True)
+class _QueuedCommit:
     """A commit that waits to be written, and its outcome."""
 
-    __slots__ = ("future", "guards", "operations", "outcome")
-
-    def __init__(self, guards: Sequence[Guard], operations: Sequence[Operation], future: asyncio.Future[int]) -> None:
-        self.guards = guards
-        self.operations = operations
-        self.future = future
-        self.outcome: int | StoreError = 0
+    guards: Sequence[Guard]
+    operations: Sequence[Operation]
+    future: asyncio.Future[int]
+    outcome: int | StoreError = 0
 
 
 class _WriterThread(threading.Thread):
@@ -170,34 +167,35 @@ class _WriterThread(threading.Thread):
         self._revision = revision
         self._loop = loop
         self._feed = feed
-        self._accepted: list[_Commit] = []
-        self._waiting: queue.SimpleQueue[list[_Commit] | None] = queue.SimpleQueue()
+        self._accepted: list[_QueuedCommit] = []
+        self._waiting: queue.SimpleQueue[list[_QueuedCommit] | None] = queue.SimpleQueue()
         self._committing = False
 
     def submit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> asyncio.Future[int]:
         """Accept a commit. The future returns its revision or raises its StoreError."""
         future: asyncio.Future[int] = self._loop.create_future()
         if not self._accepted:
-            self._loop.call_soon(self._gather, TURNS, time.monotonic() + GATHERING)
-        self._accepted.append(_Commit(guards, operations, future))
+            self._loop.call_soon(self._gather, _GATHER_LOOP_ITERATIONS, time.monotonic() + _MAX_GATHER_SECONDS)
+        self._accepted.append(_QueuedCommit(guards, operations, future))
         return future
 
-    def _gather(self, turns: int, until: float) -> None:
-        """Let the requests that have arrived get as far as their commits. Otherwise the thread would start with the
-        first one alone. An idle loop takes microseconds for that."""
-        if turns and time.monotonic() < until:
-            self._loop.call_soon(self._gather, turns - 1, until)
+    def _gather(self, iterations: int, deadline: float) -> None:
+        """Let the event loop run a few times, so that API requests that have already arrived can add their commits to
+        this batch. Otherwise the thread would write the first commit alone. An idle loop needs microseconds for
+        this."""
+        if iterations and time.monotonic() < deadline:
+            self._loop.call_soon(self._gather, iterations - 1, deadline)
         else:
-            self._hand_over()
+            self._send_to_thread()
 
-    def _hand_over(self) -> None:
+    def _send_to_thread(self) -> None:
         if self._accepted:
             self._waiting.put([*self._accepted])
             self._accepted.clear()
 
     def finish(self) -> None:
         """Let the thread end after the accepted commits."""
-        self._hand_over()
+        self._send_to_thread()
         self._waiting.put(None)
 
     def run(self) -> None:
@@ -215,9 +213,9 @@ class _WriterThread(threading.Thread):
                 accepted = self._waiting.get()
         self._db.close()
 
-    def _deliver(self, batch: Sequence[_Commit], published: Sequence[tuple[Event, ...]]) -> None:
-        """Runs in the event loop. Publishes the events first: a caller that has waited for its commit must find them
-        published."""
+    def _deliver(self, batch: Sequence[_QueuedCommit], published: Sequence[tuple[Event, ...]]) -> None:
+        """Deliver a batch's outcomes in the event loop. The events are published first, because a caller that has
+        waited for its commit must find its events in the feed."""
         self._feed.publish(published)
         for commit in batch:
             if commit.future.done():  # the caller was cancelled
@@ -227,21 +225,22 @@ class _WriterThread(threading.Thread):
             else:
                 commit.future.set_result(commit.outcome)
 
-    def _write(self, batch: Sequence[_Commit], *, again: bool = True) -> Sequence[tuple[Event, ...]]:
+    def _write(self, batch: Sequence[_QueuedCommit], *, may_retry: bool = True) -> Sequence[tuple[Event, ...]]:
         """Write the batch, set each commit's outcome, and return the events of each commit that changed something."""
         self._committing = False
         try:
-            little_room = has_little_room(self._path)
+            low_on_space = has_little_room(self._path)
             published = self._apply(batch)
         except Exception as error:  # any error must reach the waiting callers
             if not isinstance(error, sqlite3.Error | OSError):
                 log.exception("the store %s can't be written", self._path)
-            # A full disk rejects a page before the last one, so the transaction is never complete.
+            # A full disk fails a write before the transaction's last page, so that transaction is never committed.
             unknown = self._committing and code(error) != sqlite3.SQLITE_FULL
-            settled = self._settle(error)
-            if settled and again and is_full(error, self._path):
-                return self._write(batch, again=False)
-            if unknown and not settled:
+            rolled_back = self._roll_back(error)
+            if rolled_back and may_retry and is_full(error, self._path):
+                # The checkpoint has freed the write-ahead log's space, which may be enough.
+                return self._write(batch, may_retry=False)
+            if unknown and not rolled_back:
                 outcome = OutcomeUnknown(f"whether {self._path} was written is unknown: {error}")
             else:
                 outcome = failure(error, self._path)
@@ -249,11 +248,11 @@ class _WriterThread(threading.Thread):
                 commit.outcome = copy(outcome)  # each waiting task needs its own copy
                 commit.outcome.__cause__ = error
             return ()
-        if little_room:
+        if low_on_space:
             self._checkpoint("PASSIVE")  # while the database still has room for what is in the log
         return published
 
-    def _settle(self, error: Exception) -> bool:
+    def _roll_back(self, error: Exception) -> bool:
         """Roll back and move the whole write-ahead log into the database. Return whether that worked.
 
         If the last step of a transaction failed, the log may still contain all of it, and a crash would bring it back.
@@ -276,20 +275,22 @@ class _WriterThread(threading.Thread):
             return False
         return busy == 0
 
-    def _apply(self, batch: Sequence[_Commit]) -> Sequence[tuple[Event, ...]]:
+    def _apply(self, batch: Sequence[_QueuedCommit]) -> Sequence[tuple[Event, ...]]:
         """Write one transaction: read the revisions that matter, decide each commit in the state that the earlier ones
         left, and write each key's final value."""
         self._db.execute("BEGIN IMMEDIATE")
-        revisions = self._revisions(
+        revisions = self._read_revisions(
             {part.key for commit in batch for part in (*commit.guards, *commit.operations) if not isinstance(part, Put)}
         )
         newest = self._revision
         final: dict[str, Event] = {}
         published: list[tuple[Event, ...]] = []
         for commit in batch:
-            broken = next((guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision), None)
-            if broken is not None:
-                commit.outcome = Conflict(broken)
+            failed_key = next(
+                (guard.key for guard in commit.guards if revisions.get(guard.key, 0) != guard.revision), None
+            )
+            if failed_key is not None:
+                commit.outcome = Conflict(failed_key)
                 continue
             changes = [op for op in commit.operations if isinstance(op, Put) or revisions.get(op.key, 0)]
             if changes:
@@ -301,20 +302,22 @@ class _WriterThread(threading.Thread):
                 published.append(events)
             commit.outcome = newest
         if final:
-            self._store(final.values(), newest)
+            self._write_events(final.values(), newest)
         self._committing = True
         self._db.execute("COMMIT")
         self._revision = newest
         return published
 
-    def _revisions(self, keys: Iterable[str]) -> dict[str, int]:
+    def _read_revisions(self, keys: Iterable[str]) -> dict[str, int]:
         revisions: dict[str, int] = {}
         for chunk in _chunks([*keys]):
-            marks = ",".join("?" * len(chunk))
-            revisions.update(self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({marks})", chunk).fetchall())
+            placeholders = ",".join("?" * len(chunk))
+            revisions.update(
+                self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({placeholders})", chunk).fetchall()
+            )
         return revisions
 
-    def _store(self, events: Collection[Event], newest: int) -> None:
+    def _write_events(self, events: Collection[Event], newest: int) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):
             rows = ",".join(["(?,?,?)"] * len(chunk))
             self._db.execute(
@@ -328,30 +331,27 @@ class _WriterThread(threading.Thread):
 
 
 def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    return (items[start : start + _ROWS] for start in range(0, len(items), _ROWS))
+    return (items[start : start + _ROWS_PER_STATEMENT] for start in range(0, len(items), _ROWS_PER_STATEMENT))
 
 
-async def _page(db: sqlite3.Connection, prefix: str, after: str, limit: int) -> Page:
+async def _read_page(db: sqlite3.Connection, prefix: str, after: str, limit: int) -> Page:
     first = max(prefix, after + "\0")  # the string right after `after`
     # One statement sees one state of the file. It is also fast for empty pages, which every new job asks for.
-    with closing(db.execute(_LIST, (first, _end(prefix), limit + 1))) as cursor:
+    with closing(db.execute(_LIST_SQL, (first, _prefix_end(prefix), limit + 1))) as cursor:
         revision: int = cursor.fetchone()[2]
         rows: list[tuple[str, bytes, int]] = []
-        while found := cursor.fetchmany(_SLICE):
+        while found := cursor.fetchmany(_ROWS_PER_FETCH):
             rows += found
-            if len(found) == _SLICE:
+            if len(found) == _ROWS_PER_FETCH:
                 await asyncio.sleep(0)
     return Page(tuple(Entry(*row) for row in rows[:limit]), revision, len(rows) > limit)
 
 
-def _end(prefix: str) -> str | bytes:
-    """Return the end of the keys with this prefix: the prefix with its last character increased, or the last one that
-    can be.
-
-    Python orders strings by code point and SQLite by their UTF-8 bytes, which is the same order.
-    """
+def _prefix_end(prefix: str) -> str | bytes:
+    """Return the exclusive upper bound of the keys with this prefix, by incrementing the last character that can be
+    incremented. Python orders strings by code point and SQLite by their UTF-8 bytes, which is the same order."""
     kept = prefix.rstrip(chr(sys.maxunicode))
     if not kept:
         return b""  # SQLite orders every blob after every text
-    following = ord(kept[-1]) + 1
-    return kept[:-1] + chr(0xE000 if following == 0xD800 else following)  # surrogates are not characters
+    next_code_point = ord(kept[-1]) + 1
+    return kept[:-1] + chr(0xE000 if next_code_point == 0xD800 else next_code_point)  # surrogates are not characters

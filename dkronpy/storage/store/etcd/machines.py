@@ -1,4 +1,4 @@
-"""Connections to the members of an etcd cluster."""
+"""Manages the etcd store's gRPC connections to the members of an etcd cluster, and classifies their errors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dkronpy.util.tls.grpc import channel_credentials
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Awaitable, Sequence
     from contextlib import AbstractContextManager
 
     from dkronpy.storage.store.contract import StoreAccess
@@ -27,15 +27,14 @@ log = logging.getLogger(__name__)
 
 PORT: Final = 2379
 SOCKET: Final = "unix:/"
-"""How the address of a Unix socket begins."""
-_LATE: Final = 5.0
-"""Seconds by which grpc may miss the time limit of a call. It is usually a few milliseconds late."""
-_OVERDUE: Final = 0.25
-"""Seconds after which a commit may have been lost with etcd's leader."""
-_ASKING: Final = 0.1
-"""Seconds between two questions whether it was."""
+_CLOSE_GRACE_SECONDS: Final = 5.0
+"""The time by which grpc may miss the timeout of a call. It is usually a few milliseconds late."""
+_COMMIT_OVERDUE_SECONDS: Final = 0.25
+"""A commit without a response after this time is overdue: it may have been lost because etcd's leader died."""
+_ELECTION_POLL_SECONDS: Final = 0.1
+"""The time between two checks for a new etcd leader while commits are overdue."""
 
-_OPTIONS: Final = (
+_CHANNEL_OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
     ("grpc.enable_retries", 0),  # grpc would repeat a commit that etcd may have carried out
     ("grpc.use_local_subchannel_pool", 1),  # never share a broken connection with an older channel
@@ -46,12 +45,12 @@ _OPTIONS: Final = (
     ("grpc.http2.ping_timeout_ms", 3_000),
     ("grpc.http2.max_pings_without_data", 0),
 )
-_NEEDS_LEADER: Final = (("hasleader", "true"),)
-"""Sent with every call: a member that is cut off from the others then fails it at once."""
-_NO_USER: Final = "user name is empty"
+_LEADER_METADATA: Final = (("hasleader", "true"),)
+"""Metadata for every call. It makes a member that is cut off from its cluster fail the call at once."""
+_NO_USER_TEXT: Final = "user name is empty"
 TOO_MANY: Final = "too many operations"
 """Part of etcd's error for a transaction that exceeds its `--max-txn-ops`."""
-_REJECTED: Final = frozenset(
+_REJECTED_CODES: Final = frozenset(
     {
         rpc.StatusCode.FAILED_PRECONDITION,
         rpc.StatusCode.INVALID_ARGUMENT,
@@ -65,9 +64,9 @@ _REJECTED: Final = frozenset(
 
 
 def addresses(access: StoreAccess) -> tuple[list[str], bool]:
-    """Do what `split_machines` does. Unix sockets come first, unchanged."""
-    sockets = [machine for machine in access.machines if machine.startswith(SOCKET)]
-    hosts = [machine for machine in access.machines if machine not in sockets]
+    """Return etcd's endpoints as `host:port`, and whether to use TLS. Unix sockets come first, unchanged."""
+    sockets = [endpoint for endpoint in access.machines if endpoint.startswith(SOCKET)]
+    hosts = [endpoint for endpoint in access.machines if endpoint not in sockets]
     if sockets and not hosts:
         return sockets, False
     hosts, tls = split_machines(replace(access, machines=hosts), "etcd", PORT)
@@ -82,25 +81,26 @@ def failure(error: rpc.AioRpcError) -> Failure:
     if (
         code is rpc.StatusCode.UNAUTHENTICATED  # the token has expired
         or "auth store is old" in details  # users or roles were changed
-        or _NO_USER in details  # authentication was switched on
+        or _NO_USER_TEXT in details  # authentication was switched on
         or "too many requests" in details
         or details in ("etcdserver: no leader", "etcdserver: rpc not supported for learner")
     ):
         return Failure.RETRY
-    return Failure.REJECTED if code in _REJECTED else Failure.UNKNOWN
+    return Failure.REJECTED if code in _REJECTED_CODES else Failure.UNKNOWN
 
 
 def message(error: rpc.AioRpcError) -> str:
     return error.details() or error.code().name
 
 
-def calling(meaning: type[StoreError] = Unavailable) -> AbstractContextManager[None]:
-    """Raise `meaning` if the connection is closed during a call: grpc then cancels the task that waits."""
-    return uncancelled(meaning("the connection to etcd was closed"))
+def calling(error_type: type[StoreError] = Unavailable) -> AbstractContextManager[None]:
+    """Raise `error_type` if the connection is closed during a call, which grpc signals by cancelling the waiting
+    task."""
+    return uncancelled(error_type("the connection to etcd was closed"))
 
 
 def credentials(access: StoreAccess) -> grpc.ChannelCredentials:
-    """Return credentials for TLS. Raises Unavailable for a file that can't be used."""
+    """Return credentials for TLS. Raises StoreUnavailableError for a file that can't be used."""
     try:
         return channel_credentials("etcd", TlsFiles(*access.tls_files))
     except UnusableFile as error:
@@ -110,104 +110,113 @@ def credentials(access: StoreAccess) -> grpc.ChannelCredentials:
 class Connection:
     """A connection to one member. `metadata` goes with every call; `seconds` is how long a call may take."""
 
-    def __init__(self, machine: str, channel: rpc.Channel, seconds: float) -> None:
-        self.machine = machine
+    def __init__(self, endpoint: str, channel: rpc.Channel, seconds: float) -> None:
+        self.machine = endpoint
         self.kv = rpc.KVStub(channel)
-        self.metadata: rpc.Metadata = _NEEDS_LEADER
+        self.metadata: rpc.Metadata = _LEADER_METADATA
         self.watches: set[rpc.WatchCall] = set()
         self.closed = False
         self._channel = channel
         self._seconds = seconds
         self._retiring: asyncio.Task[None] | None = None
         self.term = 0
-        """The newest term of etcd's Raft that the member has reported; 0 if none."""
+        """The newest term of etcd's Raft that the member has reported, or 0 if none."""
         self._overdue: dict[asyncio.Timeout, int] = {}
-        """What ends each overdue commit, and the term in which it was sent."""
-        self._asking: asyncio.Task[None] | None = None
+        """Maps the timeout that can abort each overdue commit to the Raft term in which the commit was sent."""
+        self._election_poll: asyncio.Task[None] | None = None
 
     @property
     def usable(self) -> bool:
         return self._channel.get_state() is grpc.ChannelConnectivity.READY
 
     async def log_in(self, user: str, password: str, seconds: float) -> None:
-        """Get a token for all calls. None is needed while authentication is switched off."""
+        """Get a token for all later calls, unless etcd's authentication is switched off."""
         request = rpc.AuthenticateRequest(name=user, password=password)
         try:
-            answer = await rpc.AuthStub(self._channel).Authenticate(request, timeout=seconds, metadata=self.metadata)
+            response = await rpc.AuthStub(self._channel).Authenticate(request, timeout=seconds, metadata=self.metadata)
         except rpc.AioRpcError as error:
             if "authentication is not enabled" not in message(error):
                 raise
         else:
-            self.metadata = (*_NEEDS_LEADER, ("token", answer.token))
+            self.metadata = (*_LEADER_METADATA, ("token", response.token))
 
     async def version(self) -> tuple[int, ...] | None:
         """Return the member's version, or None if it doesn't say."""
-        if (status := await self._status()) is None:
+        if (status := await self._fetch_status()) is None:
             return None
         numbers = status.version.partition("-")[0].split(".")
         return tuple(map(int, numbers)) if all(map(str.isdecimal, numbers)) else None
 
     async def members(self) -> list[str]:
-        """Return the `host:port` that each voting member advertises; nothing if etcd keeps that from this user. Raises
-        Unavailable."""
+        """Return the `host:port` that each voting member advertises, or nothing if this user may not list the members.
+        Raises StoreUnavailableError."""
         try:
             with calling():
-                answer = await rpc.ClusterStub(self._channel).MemberList(
+                response = await rpc.ClusterStub(self._channel).MemberList(
                     rpc.MemberListRequest(), timeout=self._seconds, metadata=self.metadata
                 )
         except rpc.AioRpcError as error:
             if failure(error) is Failure.REJECTED:
                 return []
             raise Unavailable(f"etcd does not name its members: {message(error)}") from error
-        urls = (member.clientURLs[0] for member in answer.members if member.clientURLs and not member.isLearner)
+        urls = (member.clientURLs[0] for member in response.members if member.clientURLs and not member.isLearner)
         return [url.partition("://")[2].rstrip("/") for url in urls if url.startswith("http")]
 
     async def takes(self, operations: int) -> bool:
-        """Return whether a transaction may have this many operations: try it with reads."""
+        """Return whether a transaction may have this many operations, by trying a transaction of reads."""
         reads = [{"request_range": {"key": b"\0", "keys_only": True}}] * operations
         try:
             with calling():
-                await self.kv.Txn(rpc.TxnRequest(success=reads), timeout=self._seconds, metadata=self.metadata)
+                await self.transact(rpc.TxnRequest(success=reads))
         except rpc.AioRpcError as error:
             # etcd checks the number before it checks whether the user may read this key.
             return error.code() is rpc.StatusCode.PERMISSION_DENIED
         return True
 
+    def read_range(self, request: rpc.RangeRequest) -> Awaitable[rpc.RangeResponse]:
+        return self.kv.Range(request, timeout=self._seconds, metadata=self.metadata)
+
+    def transact(self, request: rpc.TxnRequest) -> Awaitable[rpc.TxnResponse]:
+        return self.kv.Txn(request, timeout=self._seconds, metadata=self.metadata)
+
     async def commit(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        """Send a transaction. Raises grpc's errors. Raises OutcomeUnknown as soon as etcd has another leader: a member
-        never answers what it has passed on to a leader that died."""
+        """Send a transaction. Raises grpc's errors, and OutcomeUnknownError as soon as etcd has another leader, because
+        a member never responds to a request that it has forwarded to a leader that died."""
         try:
-            async with asyncio.timeout(None) as end:
-                timer = asyncio.get_running_loop().call_later(_OVERDUE, self._suspect, end, self.term)
+            async with asyncio.timeout(None) as abort:
+                timer = asyncio.get_running_loop().call_later(
+                    _COMMIT_OVERDUE_SECONDS, self._mark_overdue, abort, self.term
+                )
                 try:
                     with calling(OutcomeUnknown):
-                        answer = await self.kv.Txn(request, timeout=self._seconds, metadata=self.metadata)
+                        response = await self.transact(request)
                 finally:
                     timer.cancel()
-                    self._overdue.pop(end, None)
+                    self._overdue.pop(abort, None)
         except TimeoutError:
             raise OutcomeUnknown("etcd did not answer a commit: it has elected another leader") from None
-        self.term = max(self.term, answer.header.raft_term)
-        return answer
+        self.term = max(self.term, response.header.raft_term)
+        return response
 
-    def _suspect(self, end: asyncio.Timeout, term: int) -> None:
-        self._overdue[end] = term
-        if self._asking is None or self._asking.done():
-            self._asking = asyncio.create_task(self._end_lost_commits())
+    def _mark_overdue(self, abort: asyncio.Timeout, term: int) -> None:
+        self._overdue[abort] = term
+        if self._election_poll is None or self._election_poll.done():
+            self._election_poll = asyncio.create_task(self._end_lost_commits())
 
     async def _end_lost_commits(self) -> None:
         """End the overdue commits that were sent before etcd's newest election, until none is overdue."""
         while self._overdue:
             with suppress(Unavailable):  # the connection was closed, which ends the commits too
-                if (status := await self._status()) is not None and status.leader:
+                if (status := await self._fetch_status()) is not None and status.leader:
                     self.term = max(self.term, status.raftTerm)
-            for end in [end for end, term in self._overdue.items() if 0 < term < self.term]:
-                del self._overdue[end]
-                end.reschedule(0)
-            await asyncio.sleep(_ASKING)
+            for abort in [abort for abort, term in self._overdue.items() if 0 < term < self.term]:
+                del self._overdue[abort]
+                abort.reschedule(0)
+            await asyncio.sleep(_ELECTION_POLL_SECONDS)
 
-    async def _status(self) -> rpc.StatusResponse | None:
-        """Return the member's status, or None if it doesn't say. Raises Unavailable if the connection is closed."""
+    async def _fetch_status(self) -> rpc.StatusResponse | None:
+        """Return the member's status, or None if it doesn't say. Raises StoreUnavailableError if the connection is
+        closed."""
         try:
             with calling():
                 return await rpc.MaintenanceStub(self._channel).Status(
@@ -240,24 +249,24 @@ class Connection:
 
     async def _close_later(self) -> None:
         await asyncio.sleep(self._seconds)
-        await self._close(_LATE)
+        await self._close(_CLOSE_GRACE_SECONDS)
 
-    async def _close(self, patience: float | None = None) -> None:
-        """Close the connection once its calls have ended, at the latest after `patience` seconds."""
-        if self._asking is not None:
-            self._asking.cancel()
-        await self._channel.close(patience)
+    async def _close(self, grace_seconds: float | None = None) -> None:
+        """Close the connection once its calls have ended, at the latest after `grace_seconds`."""
+        if self._election_poll is not None:
+            self._election_poll.cancel()
+        await self._channel.close(grace_seconds)
         self.closed = True
 
 
 class Machines(Failover[str, Connection]):
-    """Connects to the members at `machines`, with or without TLS. A call may take up to `access.timeout` seconds."""
+    """Connects to the members at `endpoints`, with or without TLS. A call may take up to `access.timeout` seconds."""
 
-    def __init__(self, machines: Sequence[str], access: StoreAccess, *, tls: bool) -> None:
-        super().__init__("etcd", machines)
+    def __init__(self, endpoints: Sequence[str], access: StoreAccess, *, tls: bool) -> None:
+        super().__init__("etcd", endpoints)
         self._tls = tls
         self._access = access
-        self._connect_timeout = connect_timeout(access.timeout, len(machines))
+        self._connect_timeout = connect_timeout(access.timeout, len(endpoints))
         self.connections: set[Connection] = set()
         """Connections that may still be open."""
 
@@ -267,57 +276,62 @@ class Machines(Failover[str, Connection]):
         for connection in self.connections:
             await connection.close()
 
-    async def _connect(self, machine: str) -> Connection:
-        """Connect, and check that the member can answer a read that needs a majority of the members."""
-        connection = Connection(machine, await self._channel(machine), self._access.timeout)
+    async def _connect(self, endpoint: str) -> Connection:
+        """Connect, and check that the member can answer a read that needs a quorum."""
+        connection = Connection(endpoint, await self._open_channel(endpoint), self._access.timeout)
         self.connections = {each for each in self.connections if not each.closed} | {connection}
         try:
             with calling():
                 if self._access.user:
                     await connection.log_in(self._access.user, self._access.password, self._connect_timeout)
                 any_key = rpc.RangeRequest(key=b"\0", keys_only=True)
-                answer = await connection.kv.Range(any_key, timeout=self._connect_timeout, metadata=connection.metadata)
-                connection.term = answer.header.raft_term
+                response = await connection.kv.Range(
+                    any_key, timeout=self._connect_timeout, metadata=connection.metadata
+                )
+                connection.term = response.header.raft_term
         except rpc.AioRpcError as error:
             if error.code() is not rpc.StatusCode.PERMISSION_DENIED:  # the user may have access to other keys
                 await connection.close()
-                why = message(error)
-                if _NO_USER in why or "authentication failed" in why:
-                    why += ": check backend-username and backend-password"
-                raise Unavailable(why) from error
+                reason = message(error)
+                if _NO_USER_TEXT in reason or "authentication failed" in reason:
+                    reason += ": check backend-username and backend-password"
+                raise Unavailable(reason) from error
         except Unavailable:
             await connection.close()
             raise
         return connection
 
-    async def _channel(self, machine: str) -> rpc.Channel:
-        if self._tls and not machine.startswith(SOCKET):
-            renewed = await asyncio.to_thread(credentials, self._access)
-            return rpc.secure_channel(machine, renewed, options=_OPTIONS)
-        return rpc.insecure_channel(machine, options=_OPTIONS)
+    async def _open_channel(self, endpoint: str) -> rpc.Channel:
+        if self._tls and not endpoint.startswith(SOCKET):
+            current_credentials = await asyncio.to_thread(credentials, self._access)
+            return rpc.secure_channel(endpoint, current_credentials, options=_CHANNEL_OPTIONS)
+        return rpc.insecure_channel(endpoint, options=_CHANNEL_OPTIONS)
 
     async def failing_members(self) -> dict[str, str]:
-        """Do what `Store.failing_members` does. If the settings name only some members, also ask all at the addresses
-        that they advertise. These only count if most of them work, because they may be for another network."""
+        """Implement `Store.failing_members`. If the settings name only some members, also probe all members at their
+        advertised addresses. Those results only count if most of the addresses work, because they may be for another
+        network."""
         members = await (await self.connection()).members()
-        faults = await failing(self._machines, self._trouble) if len(self._machines) > 1 else {}
-        if len(members) > len(self._machines):
-            advertised = await failing(members, self._trouble)
+        faults = await failing(self._endpoints, self._diagnose)
+        if len(members) > len(self._endpoints):
+            advertised = await failing(members, self._diagnose)
             if 2 * len(advertised) < len(members):
                 faults |= advertised
         return faults
 
-    async def _trouble(self, machine: str) -> str:
-        """Return why a member can't serve a read, or nothing. This sends no password: a refusal is an answer, too."""
-        channel = await self._channel(machine)
+    async def _diagnose(self, endpoint: str) -> str:
+        """Return why a member can't serve a read, or an empty string. No login is needed: a refusal shows that it
+        works."""
+        channel = await self._open_channel(endpoint)
         try:
             with calling():
                 request = rpc.RangeRequest(key=b"\0", keys_only=True)
-                await rpc.KVStub(channel).Range(request, timeout=self._access.timeout, metadata=_NEEDS_LEADER)
+                await rpc.KVStub(channel).Range(request, timeout=self._access.timeout, metadata=_LEADER_METADATA)
         except rpc.AioRpcError as error:
-            silent = error.code() in (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
-            if silent and "leader changed" not in message(error):
-                return message(error).rpartition("last error: ")[2].rpartition(f"{machine}: ")[2]
+            is_unreachable = error.code() in (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
+            if is_unreachable and "leader changed" not in message(error):
+                # grpc wraps the cause in a long text that repeats the address.
+                return message(error).rpartition("last error: ")[2].rpartition(f"{endpoint}: ")[2]
         finally:
             await channel.close()
         return ""

@@ -16,7 +16,7 @@ not repeat even if Redis loses its last commits or all of them, so no guard hold
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from dkronpy.storage.store.contract import Entry, Event, Put
@@ -31,9 +31,9 @@ CHANGES: Final = "{dkronpy}:changes"
 MARKS: Final = "{dkronpy}:marks"
 
 MARK_BYTES = 1 << 20
-"""The estimated bytes by which the stream grows between two marks."""
+"""A mark is set whenever the stream has grown by about this size. The stream is only trimmed at marks."""
 MARKS_KEPT = 16
-"""The number of marks that the stream reaches back."""
+"""The stream is trimmed so that it reaches back this many marks."""
 
 Command: TypeAlias = Sequence[str | bytes | int]
 """A Redis command with its arguments."""
@@ -113,7 +113,7 @@ return {redis.call('HGET', state, 'revision') or '0', more and 1 or 0, table.con
 
 
 def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -> Command:
-    """Return the keys and arguments of `COMMIT`. Raises ValueError for a key that has no UTF-8 form (a lone
+    """Return the keys and arguments of `COMMIT_SCRIPT`. Raises ValueError for a key that has no UTF-8 form (a lone
     surrogate)."""
     command: list[str | bytes | int] = [5, ENTRIES, ORDER, STATE, CHANGES, MARKS, MARK_BYTES, MARKS_KEPT, len(guards)]
     for guard in guards:
@@ -124,14 +124,14 @@ def commit_arguments(guards: Sequence[Guard], operations: Sequence[Operation]) -
 
 
 def page_arguments(prefix: str, after: str, limit: int) -> Command:
-    """Return the keys and arguments of `PAGE`. The byte 255 ends the range, because UTF-8 never uses it."""
-    start, behind = prefix.encode(), after.encode()
-    first = b"(" + behind if behind >= start else b"[" + start
+    """Return the keys and arguments of `PAGE_SCRIPT`. The byte 255 ends the range, because UTF-8 never uses it."""
+    start, after_key = prefix.encode(), after.encode()
+    first = b"(" + after_key if after_key >= start else b"[" + start
     return [3, ENTRIES, ORDER, STATE, first, b"(" + start + b"\xff", limit]
 
 
 class Logged(NamedTuple):
-    """A commit from the stream: the revision before it, and its events."""
+    """A commit from the stream, with the revision of the previous commit in `before`."""
 
     before: int
     events: tuple[Event, ...]
@@ -141,30 +141,27 @@ def logged(entry: tuple[bytes, tuple[bytes, bytes]]) -> Logged:
     """Decode an entry of the stream."""
     name, (before, packed) = entry
     revision = int(name.partition(b"-")[0])
-    parts = _unpacked(packed)
-    pairs = zip(parts[::2], parts[1::2], strict=True)
-    return Logged(
-        int(before), tuple(Event(key.decode(), value[1:] if value else None, revision) for key, value in pairs)
-    )
+    events = tuple(Event(key, value[1:] if value else None, revision) for key, value in _unpack_pairs(packed))
+    return Logged(int(before), events)
 
 
 def page_entries(packed: bytes) -> tuple[Entry, ...]:
     """Decode the entries of a page."""
-    parts = _unpacked(packed)
-    return tuple(entry(key.decode(), held) for key, held in zip(parts[::2], parts[1::2], strict=True))
+    return tuple(entry(key, stored) for key, stored in _unpack_pairs(packed))
 
 
-def entry(key: str, held: bytes) -> Entry:
+def entry(key: str, stored: bytes) -> Entry:
     """Decode a key's value in the hash."""
-    end = held.index(b"=")
-    return Entry(key, held[end + 1 :], int(held[:end]))
+    end = stored.index(b"=")
+    return Entry(key, stored[end + 1 :], int(stored[:end]))
 
 
-def _unpacked(packed: bytes) -> list[bytes]:
+def _unpack_pairs(packed: bytes) -> Iterator[tuple[str, bytes]]:
+    """Decode alternating keys and values, each of which follows its length in four bytes."""
     parts: list[bytes] = []
     start = 0
     while start < len(packed):
         end = start + 4 + int.from_bytes(packed[start : start + 4])
         parts.append(packed[start + 4 : end])
         start = end
-    return parts
+    return zip(map(bytes.decode, parts[::2]), parts[1::2], strict=True)

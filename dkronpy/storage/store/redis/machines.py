@@ -1,4 +1,4 @@
-"""Connections to Redis."""
+"""Manages the Redis store's connections: it finds the master, pipelines commands and classifies errors."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ log = logging.getLogger(__name__)
 
 # ---- A connection to a Redis server or a Sentinel, and the errors that it answers.
 
-_REPLIES: Final = (ResponseError, AuthenticationError, BusyLoadingError)
-"""Errors that Redis answered; the connection still works. All other errors of redis-py mean that it broke."""
-_IN_SCRIPT: Final = re.compile(r"@user_script: ?\d+: -([A-Z]+) ")
+_REPLY_ERRORS: Final = (ResponseError, AuthenticationError, BusyLoadingError)
+"""The errors that Redis itself replies, after which the connection still works. Other errors mean that it broke."""
+_SCRIPT_ERROR_PATTERN: Final = re.compile(r"@user_script: ?\d+: -([A-Z]+) ")
 """Finds the error code in Redis 6.2's messages about scripts."""
-_RETRY: Final = frozenset(
+_RETRYABLE_CODES: Final = frozenset(
     {"ASK", "BUSY", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "MOVED", "NOAUTH", "NOSCRIPT", "READONLY", "TRYAGAIN"}
 )
 
@@ -41,14 +41,14 @@ _RETRY: Final = frozenset(
 class CommandRejected(Exception):
     """Redis answered a call with an error. A script that fails has not written anything."""
 
-    def __init__(self, words: str) -> None:
-        super().__init__(words)
-        within = _IN_SCRIPT.search(words)
-        code = within[1] if within else words.partition(" ")[0]
-        if code == "OOM" or (code == "MISCONF" and "No space left" in words):
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        script_error = _SCRIPT_ERROR_PATTERN.search(text)
+        code = script_error[1] if script_error else text.partition(" ")[0]
+        if code == "OOM" or (code == "MISCONF" and "No space left" in text):
             self.failure = Failure.FULL
         else:
-            self.failure = Failure.RETRY if code in _RETRY else Failure.REJECTED
+            self.failure = Failure.RETRY if code in _RETRYABLE_CODES else Failure.REJECTED
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,17 +65,17 @@ class Machine:
 
 
 class Wire:
-    """A connection to one machine. It sends calls without waiting for earlier ones; answers arrive in the same
+    """A pipelined connection to one endpoint: it sends calls without waiting, and the replies arrive in the same
     order."""
 
-    def __init__(self, machine: Machine, connection: Connection) -> None:
-        """`connection` is connected to `machine`, and nothing else uses it."""
-        self.machine = machine
+    def __init__(self, endpoint: Machine, connection: Connection) -> None:
+        """Take over `connection`, which must be connected to `endpoint` and not be used elsewhere."""
+        self.machine = endpoint
         self.broken: str | None = None
-        """Why it accepts no more calls."""
+        """The reason why the connection accepts no more calls, or None while it does."""
         self._connection = connection
         self._waiting: deque[asyncio.Future[Any]] = deque()
-        self._reading = asyncio.create_task(self._read())
+        self._reading = asyncio.create_task(self._read_replies())
 
     @property
     def usable(self) -> bool:
@@ -88,35 +88,35 @@ class Wire:
     async def call(self, *command: str | bytes | int, seconds: float) -> Any:
         """Send a command and return the answer.
 
-        Raises CommandRejected; Unavailable if the command was not sent; OutcomeUnknown if no answer arrived within
-        `seconds`, which also closes the connection.
-        """
+        Raises CommandRejectedError; StoreUnavailableError if the command was not sent; OutcomeUnknownError if no answer
+        arrived within `seconds`, which also closes the connection."""
         packed = self._connection.pack_command(*command)
         if self.broken is not None:
             raise Unavailable(f"no connection to redis at {self.machine}: {self.broken}")
-        answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._waiting.append(answer)
+        future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        self._waiting.append(future)
         try:
             async with asyncio.timeout(seconds):
                 await self._connection.send_packed_command(packed, check_health=False)
-                return await answer
+                return await future
         except (TimeoutError, RedisError, OSError) as error:
-            why = f"no answer within {seconds:g} s" if isinstance(error, TimeoutError) else str(error)
-            answer.cancel()
-            self.give_up(why)
-            raise OutcomeUnknown(_lost(self.machine, why)) from error
+            reason = f"no answer within {seconds:g} s" if isinstance(error, TimeoutError) else str(error)
+            # The future is cancelled first, or `abort` would give it an exception that nobody retrieves.
+            future.cancel()
+            self.give_up(reason)
+            raise OutcomeUnknown(_connection_lost_message(self.machine, reason)) from error
         finally:
-            answer.cancel()
+            future.cancel()
 
-    def retire(self, why: str) -> None:
+    def retire(self, reason: str) -> None:
         """Accept no more calls. Calls under way may still be answered."""
-        self.broken = self.broken or why
+        self.broken = self.broken or reason
         if not self._waiting:
             self._reading.cancel()
 
-    def give_up(self, why: str) -> None:
-        """Close the connection. Calls under way fail with OutcomeUnknown."""
-        self._fail(why)
+    def give_up(self, reason: str) -> None:
+        """Close the connection. Calls under way fail with OutcomeUnknownError."""
+        self._fail_waiting_calls(reason)
         self._reading.cancel()
 
     async def close(self) -> None:
@@ -124,33 +124,33 @@ class Wire:
         self.give_up("the store is closed")
         await asyncio.gather(self._reading, return_exceptions=True)
 
-    def _fail(self, why: str) -> None:
-        self.broken = self.broken or why
-        for answer in self._waiting:
-            if not answer.done():
-                answer.set_exception(OutcomeUnknown(_lost(self.machine, why)))
+    def _fail_waiting_calls(self, reason: str) -> None:
+        self.broken = self.broken or reason
+        for future in self._waiting:
+            if not future.done():
+                future.set_exception(OutcomeUnknown(_connection_lost_message(self.machine, reason)))
         self._waiting.clear()
 
-    async def _read(self) -> None:
+    async def _read_replies(self) -> None:
         try:
             while self.broken is None or self._waiting:
-                reply = await self._reply()
-                answer = self._waiting.popleft()
-                if answer.done():  # the caller was cancelled or timed out
+                reply = await self._read_reply()
+                future = self._waiting.popleft()
+                if future.done():  # the caller was cancelled or timed out
                     continue
                 if isinstance(reply, CommandRejected):
-                    answer.set_exception(reply)
+                    future.set_exception(reply)
                 else:
-                    answer.set_result(reply)
+                    future.set_result(reply)
         except (RedisError, OSError, EOFError, IndexError) as error:
-            self._fail(str(error))
+            self._fail_waiting_calls(str(error))
         finally:
             await self._connection.disconnect(nowait=True)
 
-    async def _reply(self) -> Any:
+    async def _read_reply(self) -> Any:
         try:
             return await self._connection.read_response(disconnect_on_error=False)
-        except _REPLIES as error:
+        except _REPLY_ERRORS as error:
             return CommandRejected(message(error))
 
 
@@ -160,8 +160,8 @@ def message(error: Exception) -> str:
     return f"{code} {error}" if code else str(error)
 
 
-def _lost(machine: Machine, why: str) -> str:
-    return f"the connection to redis at {machine} was lost: {why}"
+def _connection_lost_message(endpoint: Machine, reason: str) -> str:
+    return f"the connection to redis at {endpoint} was lost: {reason}"
 
 
 # ---- Connections to the Redis server that is the master, directly or through Sentinels.
@@ -170,8 +170,8 @@ PORT: Final = 6379
 SENTINEL_PORT: Final = 26379
 OLDEST: Final = (6, 2)
 
-_FAILURES: Final = (RedisError, OSError, StoreError, CommandRejected)
-_UNBOUNDED: Final[Mapping[str, Any]] = {"socket_timeout": None, "socket_connect_timeout": None}
+_CONNECT_ERRORS: Final = (RedisError, OSError, StoreError, CommandRejected)
+_NO_TIMEOUTS: Final[Mapping[str, Any]] = {"socket_timeout": None, "socket_connect_timeout": None}
 
 
 class _TlsConnection(SSLConnection):
@@ -184,98 +184,100 @@ class _TlsConnection(SSLConnection):
 
 
 class Machines(Failover[Machine, Wire]):
-    """Connects to the master among `machines`, with or without TLS. A machine must accept a connection within the
-    timeout, or half of that if there are several. Each further step has its own limit, or a slow Redis could never be
-    reached."""
+    """Connects to the master among `endpoints`. An endpoint must accept a connection within the timeout, or half of it
+    if there are several endpoints. Each further step has its own timeout, or a slow Redis could never be reached."""
 
-    def __init__(self, machines: Sequence[Machine], access: StoreAccess, *, tls: bool) -> None:
-        super().__init__("redis", machines)
+    def __init__(self, endpoints: Sequence[Machine], access: StoreAccess, *, tls: bool) -> None:
+        super().__init__("redis", endpoints)
         self._access = access
-        self._login = _login(access.user, access.password)
+        self._login = _login_arguments(access.user, access.password)
         self._sentinel_login = (
-            _login(access.sentinel_user, access.sentinel_password) if access.sentinel_password else self._login
+            _login_arguments(access.sentinel_user, access.sentinel_password)
+            if access.sentinel_password
+            else self._login
         )
         self._uses_tls = tls
         self._tls: ssl.SSLContext | None = None
-        """For new connections."""
-        self._seconds = access.timeout
-        self._connect_timeout = connect_timeout(access.timeout, len(machines))
-        self._wires: set[Wire] = set()
+        """The TLS context for new connections."""
+        self._timeout = access.timeout
+        self._connect_timeout = connect_timeout(access.timeout, len(endpoints))
+        self._pipelines: set[Wire] = set()
         """Connections that may still be open."""
 
     async def second_connection(self) -> Wire:
-        """Return a connection for the caller alone, to the machine in use. It closes when another machine takes over.
-        Raises Unavailable."""
+        """Return an unshared connection to the current endpoint, for blocking commands. It closes when another endpoint
+        takes over. Raises StoreUnavailableError."""
         shared = await self.connection()
-        await self._renew_tls()
+        await self._reload_tls()
         try:
-            return await self._wire_to(shared.machine)
+            return await self._connect_to(shared.machine)
         except Unavailable as error:
-            why = f"it accepts no second connection: {error}"
-            self.leave(shared, why)
-            raise Unavailable(f"redis at {shared.machine}: {why}") from error
+            reason = f"it accepts no second connection: {error}"
+            self.leave(shared, reason)
+            raise Unavailable(f"redis at {shared.machine}: {reason}") from error
 
     async def close(self) -> None:
         """Close every connection at once."""
         await super().close()
-        for wire in tuple(self._wires):
-            await wire.close()
+        for pipeline in tuple(self._pipelines):
+            await pipeline.close()
 
-    async def _connect(self, machine: Machine) -> Wire:
-        await self._renew_tls()
-        current = await self._wire_to(machine)
-        for wire in self._wires:
-            if wire.usable and wire.machine != current.machine:
-                wire.give_up(f"{current.machine} is used now")
+    async def _connect(self, endpoint: Machine) -> Wire:
+        await self._reload_tls()
+        current = await self._connect_to(endpoint)
+        for pipeline in self._pipelines:
+            if pipeline.usable and pipeline.machine != current.machine:
+                pipeline.give_up(f"{current.machine} is used now")
         return current
 
-    async def _renew_tls(self) -> None:
-        """Use the files for TLS as they are now. Raises Unavailable for a file that can't be used."""
+    async def _reload_tls(self) -> None:
+        """Read the TLS files again. Raises StoreUnavailableError for a file that can't be used."""
         if self._uses_tls:
             self._tls = await asyncio.to_thread(tls_context, "redis", self._access)
 
-    async def _wire_to(self, machine: Machine) -> Wire:
-        """Raises Unavailable."""
+    async def _connect_to(self, endpoint: Machine) -> Wire:
+        """Call `_connect_and_check`, and translate its errors into StoreUnavailableError."""
         try:
-            return await self._reach(machine)
+            return await self._connect_and_check(endpoint)
         except TimeoutError as error:
             raise Unavailable(f"no answer within {self._connect_timeout:g} s") from error
-        except _FAILURES as error:
-            why = message(error)
-            if why.startswith(("NOAUTH", "WRONGPASS")):
-                why += ": check backend-username and backend-password"
-            raise Unavailable(why) from error
+        except _CONNECT_ERRORS as error:
+            reason = message(error)
+            if reason.startswith(("NOAUTH", "WRONGPASS")):
+                reason += ": check backend-username and backend-password"
+            raise Unavailable(reason) from error
 
-    async def _reach(self, machine: Machine) -> Wire:
-        """Connect, check the server and load the scripts. Raises RedisError, OSError, Unavailable, CommandRejected."""
-        if machine.master:
-            machine = await self._named(machine)
-        wire = await self._open(machine, self._login)
+    async def _connect_and_check(self, endpoint: Machine) -> Wire:
+        """Connect, check the server and load the scripts. Raises RedisError, OSError, StoreUnavailableError,
+        CommandRejectedError."""
+        if endpoint.master:
+            endpoint = await self._resolve_master(endpoint)
+        pipeline = await self._open(endpoint, self._login)
         try:
-            why = unusable(await information(wire, self._seconds))
-            if why is not None:
-                raise Unavailable(why)
+            reason = unusable(await information(pipeline, self._timeout))
+            if reason is not None:
+                raise Unavailable(reason)
             for script in (COMMIT, PAGE):
-                await wire.call("SCRIPT LOAD", script, seconds=self._seconds)
-            await wire.call("HGET", STATE, "revision", seconds=self._seconds)
+                await pipeline.call("SCRIPT LOAD", script, seconds=self._timeout)
+            await pipeline.call("HGET", STATE, "revision", seconds=self._timeout)
         except BaseException as error:
-            await wire.close()
+            await pipeline.close()
             if isinstance(error, OutcomeUnknown):
                 raise Unavailable(str(error)) from error
             raise
-        return wire
+        return pipeline
 
-    async def _named(self, sentinel: Machine) -> Machine:
+    async def _resolve_master(self, sentinel: Machine) -> Machine:
         """Return the master that a Sentinel names."""
-        master = await self._ask(sentinel, "GET-MASTER-ADDR-BY-NAME")
+        master = await self._query_sentinel(sentinel, "GET-MASTER-ADDR-BY-NAME")
         if master is None:
             raise Unavailable(f"Sentinel knows no master named {sentinel.master}")
         return Machine(master[0].decode(), int(master[1]), sentinel.tls)
 
-    async def _ask(self, sentinel: Machine, question: str) -> Any:
-        """Return a Sentinel's answer about its master. Log in only if it demands that. Raises RedisError, OSError,
-        StoreError, CommandRejected."""
-        command = (f"SENTINEL {question}", sentinel.master)
+    async def _query_sentinel(self, sentinel: Machine, subcommand: str) -> Any:
+        """Send a SENTINEL subcommand about the master and return the reply. Log in only if the Sentinel demands that.
+        Raises one of `_CONNECT_ERRORS`."""
+        command = (f"SENTINEL {subcommand}", sentinel.master)
         try:
             return await self._call_once(sentinel, {}, command)
         except (RedisError, CommandRejected) as error:
@@ -289,43 +291,45 @@ class Machines(Failover[Machine, Wire]):
                 "backend-sentinel-username if it has users"
             ) from refusal
 
-    async def _call_once(self, machine: Machine, login: Mapping[str, Any], command: Sequence[str]) -> Any:
-        wire = await self._open(machine, login)
+    async def _call_once(self, endpoint: Machine, login: Mapping[str, Any], command: Sequence[str]) -> Any:
+        pipeline = await self._open(endpoint, login)
         try:
-            return await wire.call(*command, seconds=self._connect_timeout)
+            return await pipeline.call(*command, seconds=self._connect_timeout)
         finally:
-            await wire.close()
+            await pipeline.close()
 
     async def failing_members(self) -> dict[str, str]:
-        """Do what `Store.failing_members` does, for the machines in the settings and those that Sentinels know."""
-        await self._renew_tls()
-        faults = await failing(self._machines, self._trouble) if len(self._machines) > 1 else {}
-        sentinel = next((one for one in self._machines if one.master and str(one) not in faults), None)
+        """Implement `Store.failing_members` for the endpoints in the settings and the machines that Sentinels know."""
+        await self._reload_tls()
+        faults = await failing(self._endpoints, self._diagnose)
+        sentinel = next(
+            (candidate for candidate in self._endpoints if candidate.master and str(candidate) not in faults), None
+        )
         if sentinel is None:
             return faults
-        for question in ("REPLICAS", "SENTINELS"):
+        for subcommand in ("REPLICAS", "SENTINELS"):
             try:
-                faults = _down(await self._ask(sentinel, question)) | faults
-            except _FAILURES as error:
-                log.debug("the Sentinel at %s does not name its %s: %s", sentinel, question.lower(), message(error))
+                faults = _parse_failing_members(await self._query_sentinel(sentinel, subcommand)) | faults
+            except _CONNECT_ERRORS as error:
+                log.debug("the Sentinel at %s does not name its %s: %s", sentinel, subcommand.lower(), message(error))
         return faults
 
-    async def _trouble(self, machine: Machine) -> str:
-        """Return why a server or a Sentinel could not stand in for another one, or nothing."""
+    async def _diagnose(self, endpoint: Machine) -> str:
+        """Return why a server or a Sentinel is not ready for a failover, or an empty string if it is."""
         try:
-            if machine.master:
-                await self._named(machine)
+            if endpoint.master:
+                await self._resolve_master(endpoint)
                 return ""
-            info = parsed((await self._call_once(machine, self._login, ("INFO", "replication"))).decode())
-        except _FAILURES as error:
+            info = parsed((await self._call_once(endpoint, self._login, ("INFO", "replication"))).decode())
+        except _CONNECT_ERRORS as error:
             return message(error) or f"no answer within {self._connect_timeout:g} s"
         return "it has lost its master" if info.get("master_link_status") == "down" else ""
 
-    async def _open(self, machine: Machine, login: Mapping[str, Any]) -> Wire:
-        kind = _TlsConnection if self._tls is not None else Connection
+    async def _open(self, endpoint: Machine, login: Mapping[str, Any]) -> Wire:
+        connection_class = _TlsConnection if self._tls is not None else Connection
         # This module sets its own time limits. redis-py must not retry: it would repeat a commit that Redis may have
         # carried out.
-        connection = kind(host=machine.host, port=machine.port, protocol=2, **_UNBOUNDED, **login)
+        connection = connection_class(host=endpoint.host, port=endpoint.port, protocol=2, **_NO_TIMEOUTS, **login)
         if isinstance(connection, SSLConnection):
             connection.ssl_context.context = self._tls
         try:
@@ -334,19 +338,19 @@ class Machines(Failover[Machine, Wire]):
         except BaseException:
             await connection.disconnect(nowait=True)
             raise
-        wire = Wire(machine, connection)
-        self._wires = {wire for wire in self._wires if not wire.closed} | {wire}
-        return wire
+        pipeline = Wire(endpoint, connection)
+        self._pipelines = {pipeline for pipeline in self._pipelines if not pipeline.closed} | {pipeline}
+        return pipeline
 
 
-def _down(listed: Sequence[Sequence[bytes]]) -> dict[str, str]:
-    """Return a message for each replica or Sentinel in a Sentinel's answer that does not work, by its address."""
+def _parse_failing_members(reply: Sequence[Sequence[bytes]]) -> dict[str, str]:
+    """Return a message for each failing replica or Sentinel in a Sentinel's reply, by address."""
     faults: dict[str, str] = {}
-    for words in listed:
-        about = {name.decode(): value.decode() for name, value in zip(words[::2], words[1::2], strict=True)}
-        machine = Machine(about["ip"], int(about["port"]))
-        if "s_down" in about["flags"] or about.get("master-link-status") == "err":
-            faults[str(machine)] = f"the store's member at {machine} does not work, as a Sentinel reports"
+    for fields in reply:
+        info = {name.decode(): value.decode() for name, value in zip(fields[::2], fields[1::2], strict=True)}
+        endpoint = Machine(info["ip"], int(info["port"]))
+        if "s_down" in info["flags"] or info.get("master-link-status") == "err":
+            faults[str(endpoint)] = f"the store's member at {endpoint} does not work, as a Sentinel reports"
     return faults
 
 
@@ -355,9 +359,9 @@ def script_call(script: str, arguments: Command) -> Command:
     return ["EVALSHA", hashlib.sha1(script.encode(), usedforsecurity=False).hexdigest(), *arguments]
 
 
-async def information(wire: Wire, seconds: float) -> dict[str, str]:
+async def information(pipeline: Wire, seconds: float) -> dict[str, str]:
     """Return the server's answer to INFO, by name."""
-    return parsed((await wire.call("INFO", seconds=seconds)).decode(errors="replace"))
+    return parsed((await pipeline.call("INFO", seconds=seconds)).decode(errors="replace"))
 
 
 def parsed(info: str) -> dict[str, str]:
@@ -395,10 +399,10 @@ def machine_at(text: str) -> Machine:
         raise ValueError(
             f"{text!r} is not an address of redis: add the master's name, as in {text.rstrip('/')}/mymaster"
         )
-    machine, _ = split_machine(address, "redis", SENTINEL_PORT if sentinel else PORT)
-    return Machine(*split_host_port(machine), scheme == "rediss", master)
+    endpoint, _ = split_machine(address, "redis", SENTINEL_PORT if sentinel else PORT)
+    return Machine(*split_host_port(endpoint), scheme == "rediss", master)
 
 
-def _login(user: str, password: str) -> Mapping[str, Any]:
-    """Return redis-py's arguments for a login; neither means none."""
+def _login_arguments(user: str, password: str) -> Mapping[str, Any]:
+    """Return redis-py's arguments for a login. With an empty user and password, redis-py doesn't log in."""
     return {"username": user or None, "password": password or None}

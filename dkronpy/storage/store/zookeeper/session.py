@@ -34,11 +34,9 @@ _kazoo_log = log.getChild("kazoo")
 _kazoo_log.setLevel(logging.ERROR)  # it warns about each failed connection
 
 PORT: Final = 2181
-_RETRY_FIRST, _RETRY_MAX = 0.05, 0.5
-"""Seconds between tries to connect."""
-_CHUNK: Final = 100
-"""The number of nodes that one request reads."""
-_LOST: Final = (
+_FIRST_RECONNECT_SECONDS, _MAX_RECONNECT_SECONDS = 0.05, 0.5
+_NODES_PER_READ: Final = 100
+_CONNECTION_ERRORS: Final = (
     exceptions.ConnectionLoss,
     exceptions.SessionExpiredError,
     exceptions.SessionMovedError,
@@ -49,7 +47,7 @@ _LOST: Final = (
 
 
 class Lost(Unavailable):
-    """ZooKeeper did not answer a request. It may or may not have carried it out."""
+    """ZooKeeper did not answer a request. The request may or may not have been carried out."""
 
 
 class Session:
@@ -61,58 +59,54 @@ class Session:
     def __init__(
         self, addresses: Sequence[str], *, tls: ssl.SSLContext | None, login: str | None, seconds: float
     ) -> None:
-        """`login` is `user:password`."""
+        """Prepare the session without connecting. `login` has the form `user:password`."""
         self._addresses = addresses
         self._tls = tls
-        self._seconds = seconds
+        self._timeout = seconds
         self._loop = asyncio.get_running_loop()
-        self._up = asyncio.Event()
+        self._connected = asyncio.Event()
         self.answered = 0.0
-        """When (on the loop's clock) the newest answer arrived."""
-        self._network = _Network(tls, seconds, self._on_connection)
+        """The time on the event loop's clock at which the newest response arrived."""
+        self._sockets = _SocketHandler(tls, seconds, self._on_connection)
         self._client = KazooClient(
             hosts=",".join(addresses),
             timeout=2 * seconds,  # kazoo detects a dead idle connection within 2/3 of this
-            handler=self._network,
+            handler=self._sockets,
             auth_data=[] if login is None else [("digest", login)],
-            connection_retry=KazooRetry(max_tries=-1, delay=_RETRY_FIRST, max_delay=_RETRY_MAX),
+            connection_retry=KazooRetry(max_tries=-1, delay=_FIRST_RECONNECT_SECONDS, max_delay=_MAX_RECONNECT_SECONDS),
             logger=_kazoo_log,
         )
-        self._client.add_listener(self._changed)
+        self._client.add_listener(self._on_state_change)
 
     async def open(self) -> None:
-        """Raises Unavailable."""
+        """Connect. Raises StoreUnavailableError. Call `close` even if this fails."""
         self._client.start_async()
-        try:
-            await self.connected()
-        except BaseException:
-            await self.close()
-            raise
+        await self.connected()
 
     async def close(self) -> None:
-        """End the session. Requests under way fail with Lost."""
+        """End the session. Requests under way fail with RequestLostError."""
         stopping = asyncio.create_task(asyncio.to_thread(self._client.stop))
-        await asyncio.wait([stopping], timeout=self._seconds / 2)
-        self._network.cut(self._network.number)  # in case the machine does not even answer the end of the session
+        await asyncio.wait([stopping], timeout=self._timeout / 2)
+        self._sockets.cut(self._sockets.number)  # in case the machine does not even answer the end of the session
         await stopping
         self._client.close()
 
     async def ask(self, *requests: zk.Request) -> list[Any]:
         """Send requests together, and again over a new connection if the first one is lost. Return their answers.
-        ZooKeeper carries them out in this order. Raises Unavailable."""
+        ZooKeeper carries them out in this order. Raises StoreUnavailableError."""
         try:
-            return await self._ask_once(*requests)
+            return await self._request_once(*requests)
         except Lost:
-            return await self._ask_once(*requests)
+            return await self._request_once(*requests)
 
     async def read(self, paths: Sequence[str]) -> list[bytes | None]:
-        """Return the data of these nodes, None for missing ones. Each node is read separately."""
-        chunks = [paths[start : start + _CHUNK] for start in range(0, len(paths), _CHUNK)]
-        answers = await self.ask(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
-        values = [data for answer in answers for data in answer]
+        """Return the data of each node, or None if it is missing. The nodes are not read as one snapshot."""
+        chunks = [paths[start : start + _NODES_PER_READ] for start in range(0, len(paths), _NODES_PER_READ)]
+        responses = await self.ask(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
+        values = [data for response in responses for data in response]
         for data in values:
             if isinstance(data, exceptions.KazooException):
-                raise _translated(data)
+                raise _translate_error(data)
         return values
 
     async def children(self, *paths: str) -> list[list[str]]:
@@ -120,9 +114,9 @@ class Session:
         return await self.ask(*(zk.GetChildren(path, None) for path in paths))
 
     async def commit(self, operations: Sequence[Any]) -> tuple[int, exceptions.ZookeeperError] | None:
-        """Carry out all operations or none. If one fails, return its number and its error. Raises Unavailable if
-        nothing was written, Lost if that is unknown, and StoreFull."""
-        [results] = await self._ask_once(zk.Transaction(operations))
+        """Carry out all operations or none. If one fails, return its number and its error. Raises StoreUnavailableError
+        if nothing was written, RequestLostError if that is unknown, and StoreFullError."""
+        [results] = await self._request_once(zk.Transaction(operations))
         for number, result in enumerate(results):
             if isinstance(result, exceptions.QuotaExceededError):
                 raise StoreFull(
@@ -130,7 +124,8 @@ class Session:
                     f"'setquota -N NODES {ROOT}'. Even deleting jobs needs room"
                 )
             if isinstance(result, exceptions.NoAuthError):
-                raise _translated(result)
+                raise _translate_error(result)
+            # The two excluded errors mark the operations before and after the operation that really failed.
             if isinstance(result, exceptions.ZookeeperError) and not isinstance(
                 result, (exceptions.RolledBackError, exceptions.RuntimeInconsistency)
             ):
@@ -140,88 +135,86 @@ class Session:
     def watcher(self, notify: Callable[[], None]) -> Callable[[WatchedEvent], None]:
         """Return the watcher for a request that sets a watch. ZooKeeper calls it once, on a change or when the
         connection is lost, and it then calls `notify`."""
-
-        def watcher(_: WatchedEvent) -> None:
-            self._call_soon(notify)
-
-        return watcher
+        return lambda _: _call_soon(self._loop, notify)
 
     def trouble(self) -> str:
-        """Return why each machine can't be used."""
-        if self._up.is_set():
+        """Return why ZooKeeper can't be used, with a reason for each endpoint if there is no connection."""
+        if self._connected.is_set():
             return "it is too slow"
-        reasons = self._network.reasons
+        reasons = self._sockets.reasons
         return "; ".join(f"{each}: {reasons.get(each, 'no such host, or not tried yet')}" for each in self._addresses)
 
     async def trouble_at(self, address: str) -> str:
-        """Return why a member does not serve clients, or nothing. `srvr` is the command that is allowed by default."""
+        """Return why a member does not serve clients, or an empty string if it does."""
         try:
-            async with asyncio.timeout(self._seconds):
+            async with asyncio.timeout(self._timeout):
                 reader, writer = await asyncio.open_connection(*split_host_port(address), ssl=self._tls)
                 try:
+                    # This is the only status command that ZooKeeper allows by default.
                     writer.write(b"srvr")
                     status = await reader.read(200)
                 finally:
                     writer.transport.abort()
         except OSError as error:
-            return str(error) or f"no answer within {self._seconds:g} s"
+            return str(error) or f"no answer within {self._timeout:g} s"
         return "it is not part of a majority" if b"not currently serving" in status else ""
 
     async def connected(self) -> None:
-        """Wait for a connection. Raises Unavailable."""
-        if self._up.is_set():
+        """Wait for a connection. Raises StoreUnavailableError."""
+        if self._connected.is_set():
             return
         try:
-            async with asyncio.timeout(self._seconds):
-                await self._up.wait()
+            async with asyncio.timeout(self._timeout):
+                await self._connected.wait()
         except TimeoutError:
             raise Unavailable(f"ZooKeeper can't be reached: {self.trouble()}") from None
 
-    async def _ask_once(self, *requests: zk.Request) -> list[Any]:
+    async def _request_once(self, *requests: zk.Request) -> list[Any]:
         await self.connected()
-        answers = await asyncio.gather(*map(self._send, requests))
+        responses = await asyncio.gather(*map(self._send, requests))
         self.answered = self._loop.time()
-        return answers
+        return responses
 
     def _send(self, request: zk.Request) -> asyncio.Future[Any]:
-        answer = _Answer(self._loop)
-        overdue = self._loop.call_later(self._seconds, self._overdue, answer, self._network.number)
-        answer.future.add_done_callback(lambda _: overdue.cancel())
+        response = _PendingResponse(self._loop)
+        overdue = self._loop.call_later(self._timeout, self._time_out_request, response, self._sockets.number)
+        response.future.add_done_callback(lambda _: overdue.cancel())
         # kazoo's own methods, such as get_async, do the same but pass answers through one more thread.
-        self._client._call(request, answer)
-        return answer.future
+        self._client._call(request, response)
+        return response.future
 
-    def _overdue(self, answer: _Answer, number: int) -> None:
-        answer.future.set_exception(Lost(f"ZooKeeper did not answer within {self._seconds:g} s"))
-        self._network.cut(number)
+    def _time_out_request(self, response: _PendingResponse, number: int) -> None:
+        response.future.set_exception(Lost(f"ZooKeeper did not answer within {self._timeout:g} s"))
+        self._sockets.cut(number)
 
     def _on_connection(self, number: int) -> None:
         """Give up a connection that gets no session soon. kazoo's thread calls this. A ZooKeeper that is starting may
         keep a connection open and never answer on it, and kazoo would wait for twice the time limit of a request."""
-        self._call_soon(lambda: self._loop.call_later(self._seconds / 2, self._unanswered, number))
+        _call_soon(self._loop, lambda: self._loop.call_later(self._timeout / 2, self._cut_unless_connected, number))
 
-    def _unanswered(self, number: int) -> None:
-        if not self._up.is_set():
-            self._network.cut(number)
+    def _cut_unless_connected(self, number: int) -> None:
+        if not self._connected.is_set():
+            self._sockets.cut(number)
 
-    def _changed(self, state: KazooState) -> None:
-        """kazoo's thread calls this."""
+    def _on_state_change(self, state: KazooState) -> None:
+        """Track whether the session is connected. kazoo's thread calls this."""
         if state == KazooState.CONNECTED:
-            log.info("connected to ZooKeeper at %s", self._network.machine)
-            self._network.reasons.clear()
-            self._call_soon(self._up.set)
+            log.info("connected to ZooKeeper at %s", self._sockets.machine)
+            self._sockets.reasons.clear()
+            _call_soon(self._loop, self._connected.set)
         else:
             if state == KazooState.SUSPENDED:
-                log.warning("lost the connection to ZooKeeper at %s", self._network.machine)
-            self._call_soon(self._up.clear)
-
-    def _call_soon(self, do: Callable[[], object]) -> None:
-        with suppress(RuntimeError):  # the loop is closed, so no task is waiting
-            self._loop.call_soon_threadsafe(do)
+                log.warning("lost the connection to ZooKeeper at %s", self._sockets.machine)
+            _call_soon(self._loop, self._connected.clear)
 
 
-class _Answer:
-    """A future that kazoo's thread sets."""
+def _call_soon(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
+    with suppress(RuntimeError):  # the loop is closed, so no task is waiting
+        loop.call_soon_threadsafe(callback)
+
+
+class _PendingResponse:
+    """Stands in for kazoo's result object, and passes the result from kazoo's thread to an asyncio future."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.future: asyncio.Future[Any] = loop.create_future()
@@ -231,45 +224,45 @@ class _Answer:
         self._finish(lambda: self.future.set_result(value))
 
     def set_exception(self, exception: Exception) -> None:
-        self._finish(lambda: self.future.set_exception(_translated(exception)))
+        self._finish(lambda: self.future.set_exception(_translate_error(exception)))
 
     def _finish(self, finish: Callable[[], None]) -> None:
         def once() -> None:
             if not self.future.done():
                 finish()
 
-        with suppress(RuntimeError):  # the loop is closed, so no task is waiting
-            self._loop.call_soon_threadsafe(once)
+        _call_soon(self._loop, once)
 
 
-class _Network(SequentialThreadingHandler):
-    """Makes kazoo's connections, remembers why one fails, and can cut them."""
+class _SocketHandler(SequentialThreadingHandler):
+    """Makes kazoo's connections, remembers why they fail, and can cut them. It numbers the connections, and calls
+    `on_connection` with the number of each new connection."""
 
     def __init__(self, tls: ssl.SSLContext | None, seconds: float, on_connection: Callable[[int], None]) -> None:
-        """Calls `on_connection` with the number of each new connection."""
         super().__init__()
         self._on_connection = on_connection
         self._tls = tls
-        self._seconds = seconds
+        self._timeout = seconds
         self._socket: socket.socket | None = None
         self.number = 0
         """The number of the current connection."""
         self.machine = ""
         """The `host:port` of the current connection."""
         self.reasons: dict[str, str] = {}
-        """Why there is no connection, by `host:port`."""
+        """The reason why there is no connection to an endpoint, by `host:port`."""
 
     def create_connection(self, *, address: tuple[str, int], hostname: str, **_: object) -> socket.socket:
-        """kazoo's thread calls this. `address` is the resolved address of `hostname`."""
+        """Open a socket for kazoo's thread. `address` is the resolved address of `hostname`."""
         name = join_host_port(hostname, address[1])
         try:
-            connected = socket.create_connection(address, self._seconds)
+            connected = socket.create_connection(address, self._timeout)
             if self._tls is not None:
                 connected = self._tls.wrap_socket(connected, server_hostname=hostname)
         except OSError as error:
             self.reasons[name] = error.strerror or str(error)
             raise
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        # This reason applies until the session is established, which clears all reasons.
         self.reasons[name] = "it does not answer as ZooKeeper does"
         self._socket, self.machine = connected, name
         self.number += 1
@@ -315,9 +308,9 @@ class _MultiRead:
                 results.append(data or b"")
 
 
-def _translated(error: Exception) -> Exception:
-    """Return the error to raise for one of kazoo's."""
-    if isinstance(error, _LOST):
+def _translate_error(error: Exception) -> Exception:
+    """Translate an error of kazoo into a store error. Return other errors unchanged."""
+    if isinstance(error, _CONNECTION_ERRORS):
         return Lost(f"the connection to ZooKeeper was lost: {type(error).__name__}")
     if isinstance(error, exceptions.NoAuthError):
         return Unavailable(

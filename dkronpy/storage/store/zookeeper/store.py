@@ -1,24 +1,23 @@
 """The store in ZooKeeper 3.6 or later, shared by several servers.
 
-A commit is one transaction that appends the changes to a log and writes the keys. It succeeds only if no other server
-has appended since. So guards are compared with this server's image of the keys at the end of the log that it knows
-(`tree.py` explains why that is enough). Waiting commits share a transaction. A majority confirms each read, so it
-includes everything that any server was answered before.
-"""
+A commit is one transaction that appends the changes to a log and writes the keys. It succeeds only if this server knew
+the end of the log. So guards can be checked against this server's in-memory index of the keys (`tree.py` explains why
+that is enough). Waiting commits share a transaction. A quorum confirms each read, so a read sees every commit that was
+confirmed to any server before."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from contextlib import aclosing
-from dataclasses import dataclass
+from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
 from dkronpy.storage.store.connections import failing, split_machines, tls_context
-from dkronpy.storage.store.contract import Store, TooLarge, Unavailable, check_size
+from dkronpy.storage.store.contract import Store, TooLarge, check_size
+from dkronpy.storage.store.shared import ChangeLogStore
 from dkronpy.storage.store.watches import Watches
 from dkronpy.storage.store.zookeeper.replica import Replica
 from dkronpy.storage.store.zookeeper.session import PORT, Lost, Session
@@ -27,80 +26,54 @@ from dkronpy.storage.store.zookeeper.writer import LogWriter
 from dkronpy.util.tls.outgoing import renewed_context
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Sequence
+    from collections.abc import Sequence
 
-    from dkronpy.storage.store.contract import Entry, Event, Guard, Operation, Page, StoreAccess, StoreOptions
+    from dkronpy.storage.store.contract import Entry, Guard, Operation, Page, StoreAccess, StoreOptions
 
 log = logging.getLogger(__name__)
 
-_AGAIN: Final = 0.2
-"""Seconds between tries to read the store when it is opened."""
+_OPEN_RETRY_SECONDS: Final = 0.2
 
 
-@dataclass(frozen=True, slots=True)
-class _OpenSession:
-    """The parts of an open store."""
-
-    session: Session
-    replica: Replica
-    writer: LogWriter
-    watches: Watches
-
-
-class ZooKeeperStore(Store):
-    """Connects to the ensemble whose members are `machines`: `host:port`, or `https://host:port` for TLS.
-
-    If a member fails, the store uses the next one. A commit takes at most about `timeout` seconds unless it waits for
-    others, a read a few times that. A watch that can't resume for `patience` seconds ends with Unavailable. With a
+class ZooKeeperStore(ChangeLogStore[LogWriter]):
+    """The endpoints are members of the ensemble: `host:port`, or `https://host:port` for TLS. If the settings name a
     user, only that user can access the nodes that the store creates (scheme `digest`).
-    """
+
+    A commit takes at most about `access.timeout` seconds unless it waits for other commits. A read may take a few times
+    that."""
 
     def __init__(self, access: StoreAccess) -> None:
-        """Raises ValueError for an invalid address."""
+        super().__init__(access)
         self._addresses, self._tls = split_machines(access, "ZooKeeper", PORT)
         if access.password and not access.user:
             raise ValueError("ZooKeeper needs a user for the password: add backend-username")
         self._login = f"{access.user}:{access.password}" if access.user else None
-        self._access = access
-        self._opened: _OpenSession | None = None
 
-    async def open(self) -> None:
+    async def _connect(self, cleanup: AsyncExitStack) -> LogWriter:
         tls = tls_context("ZooKeeper", self._access, renewed_context) if self._tls else None
         acl = OPEN_ACL_UNSAFE if self._login is None else CREATOR_ALL_ACL
         session = Session(self._addresses, tls=tls, login=self._login, seconds=self._access.timeout)
+        cleanup.push_async_callback(session.close)
         await session.open()
         writer = LogWriter(session, acl, self._access.timeout)
-        replica = Replica(session, acl, writer.applied)
-        try:
-            await self._read(replica)
-        except BaseException:
-            await replica.close()
-            await session.close()
-            raise
-        self._opened = _OpenSession(session, replica, writer, Watches(replica, self._access.patience))
+        cleanup.push_async_callback(writer.replica.close)
+        await self._open_replica(writer.replica)
+        self._watches = Watches(writer.replica, self._access.patience)
+        cleanup.push_async_callback(lambda: self._watches.close(writer.newest, self._access.timeout))
+        cleanup.push_async_callback(writer.close)
+        return writer
 
-    async def _read(self, replica: Replica) -> None:
+    async def _open_replica(self, replica: Replica) -> None:
         """Read the store, and retry if a slow machine loses a request."""
-        end = time.monotonic() + self._access.patience
+        deadline = time.monotonic() + self._access.patience
         while True:
             try:
-                await replica.open()
+                return await replica.open()
             except Lost as error:
-                if time.monotonic() > end:
+                if time.monotonic() > deadline:
                     raise
                 log.info("can't read the store in ZooKeeper yet, retrying: %s", error)
-                await asyncio.sleep(_AGAIN)
-            else:
-                return
-
-    async def close(self) -> None:
-        parts, self._opened = self._opened, None
-        if parts is None:
-            return
-        await parts.writer.close()
-        await parts.watches.close(parts.writer.newest, self._access.timeout)
-        await parts.replica.close()
-        await parts.session.close()
+                await asyncio.sleep(_OPEN_RETRY_SECONDS)
 
     async def get(self, key: str) -> Entry | None:
         return await self._require_open().replica.get(key)
@@ -108,31 +81,18 @@ class ZooKeeperStore(Store):
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         return await self._require_open().replica.page(prefix, after, limit)
 
-    async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event], None]:
-        async with aclosing(self._require_open().watches.watch(prefix, revision)) as watch:
-            async for events in watch:
-                yield events
-
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        """Finishes even if the calling task is cancelled. Raises ValueError for a key that has no UTF-8 form (a lone
-        surrogate)."""
         check_size(guards, operations)
         if (size := weight(operations)) > MAX_REQUEST:
             raise TooLarge(
                 f"ZooKeeper accepts at most {MAX_REQUEST} bytes at once; this commit has {size} with its paths"
             )
-        parts = self._require_open()
-        return await parts.writer.commit(parts.replica, guards, operations)
+        return await self._require_open().commit(guards, operations)
 
     async def failing_members(self) -> dict[str, str]:
-        """Only knows the members in the settings, because ZooKeeper's own list often lacks their ports for clients."""
+        """Probe only the endpoints in the settings, because ZooKeeper's member list often lacks the client ports."""
         session = self._require_open().session
-        return await failing(self._addresses, session.trouble_at) if len(self._addresses) > 1 else {}
-
-    def _require_open(self) -> _OpenSession:
-        if self._opened is None:
-            raise Unavailable("the store is not open")
-        return self._opened
+        return await failing(self._addresses, session.trouble_at)
 
 
 def create(options: StoreOptions) -> Store:

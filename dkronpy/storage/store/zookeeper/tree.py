@@ -1,12 +1,12 @@
-"""The store's layout in ZooKeeper, each server's image of it, and the transactions that change it. No I/O.
+"""The store's layout in ZooKeeper, each server's index of the keys, and the transactions that change them.
 
     /dkronpy/keys/SHARD/=KEY   a key, percent-encoded, in one of 64 folders by its checksum: its revision, a line break,
                                its value
     /dkronpy/log/FIRST         a batch of commits with the revisions FIRST, FIRST + 1, ...: what they changed
-    /dkronpy/turn              changed by a server that asks for a turn, see fairness.py
+    /dkronpy/turn              changed by a server that asks for a turn, see `WriteFairness`
 
 ZooKeeper can compare the versions of nodes. But these start again when a node is deleted and recreated, and ZooKeeper
-can't check that a node is absent. So it does not check guards at all. Instead, the log is a chain: the batch after the
+can't check that a node is absent. So it can't check a commit's guards. Instead, the log is a chain: the batch after the
 one at FIRST with n commits is the one at FIRST + n. A transaction that adds a batch
 
 1. checks that the previous batch's node exists, 2. creates its own node, which fails if that exists, 3. writes the
@@ -18,7 +18,7 @@ state with which the guards were compared.
 
 A revision is never used twice: batch numbers only grow, and a deleted batch can't return because its predecessor, which
 is older, is gone too. This also covers a transaction that was sent but not answered. If it is sent again, at most one
-of the two can succeed, and the batch in their place shows which.
+of the two can succeed, and the nonce in the batch at that position shows which.
 """
 
 from __future__ import annotations
@@ -52,32 +52,31 @@ SHARDS: Final = tuple(f"{KEYS}/{number:02x}" for number in range(64))
 
 LOG_NODES: Final = 2_000
 LOG_BYTES: Final = 4 << 20
-"""The size of the log. Watches that resume read it."""
+"""The oldest batches are deleted when the log reaches either limit. Watches that resume read the log."""
 MAX_REQUEST: Final = 1_000_000
-"""The largest transaction in bytes (jute.maxbuffer is 1,048,575)."""
-_MAX_BATCH: Final = 500_000
+"""The size limit of a transaction. ZooKeeper's own limit, jute.maxbuffer, is 1,048,575."""
+_MAX_BATCH_BYTES: Final = 500_000
 """A transaction that has reached this many bytes accepts no more commits."""
-_MAX_TRIMMED: Final = 20
-"""The most batches that one transaction deletes: more than it adds, but few."""
-_OVERHEAD: Final = 150
-"""The most bytes that a change adds to a transaction, besides twice its value, its key and its path."""
-_ANY: Final = -1
-"""Matches every version of a node."""
-_UNKNOWN: Final = -1
+_MAX_TRIMMED_BATCHES: Final = 20
+"""A transaction may delete more batches than the one batch that it adds, so that a log that is too large shrinks."""
+_CHANGE_OVERHEAD_BYTES: Final = 150
+"""An upper bound of what a change adds to a transaction, besides twice its value, its key and its path."""
+_ANY_VERSION: Final = -1
+_UNKNOWN_REVISION: Final = -1
 """Placeholder for a revision that has not been read yet."""
 
-CONFIRMATION: Final = zk.Transaction([zk.CheckVersion(LOG, _ANY)])
-"""Changes nothing, but a majority has to accept it. So what a session reads afterwards includes everything that any
-server was answered before. ZooKeeper's `sync` does not ask the majority: a leader that has been replaced, but has not
-noticed yet, would answer it and then return old data."""
+CONFIRMATION: Final = zk.Transaction([zk.CheckVersion(LOG, _ANY_VERSION)])
+"""A transaction that changes nothing, but that a quorum has to accept. Afterwards the session's reads see every commit
+that was confirmed to any server before. ZooKeeper's `sync` does not ask the quorum: a leader that has been replaced,
+but has not noticed yet, would answer it and then return old data."""
 
 Change = tuple[str, bytes | None]
 """A key and its new value, or None if it is deleted."""
 
 
 class Batch(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A node of the log. `nonce` identifies the transaction that wrote it, `oldest` is the first batch kept after it.
-    `commits` holds the changes of each commit; neither is ever empty."""
+    """A node of the log. `nonce` identifies the transaction that wrote it. `oldest` is the first revision of the oldest
+    batch that this transaction kept. `commits` holds the changes of each commit, and is never empty."""
 
     nonce: bytes
     oldest: int
@@ -97,7 +96,7 @@ decode_batch: Final = msgspec.msgpack.Decoder(Batch).decode
 
 @lru_cache(1 << 12)
 def key_path(key: str) -> str:
-    """Return the path of a key's node. Its name is never empty, `.` or `..`."""
+    """Return the path of a key's node. The `=` keeps the node's name from being empty, `.` or `..`."""
     return f"{SHARDS[crc32(key.encode()) % len(SHARDS)]}/={quote(key, safe='')}"
 
 
@@ -118,9 +117,12 @@ def read_node(data: bytes) -> tuple[int, bytes]:
 
 
 def weight(operations: Iterable[Operation]) -> int:
-    """Return the most bytes that these operations can add to a transaction."""
+    """Return an upper bound of the bytes that these operations add to a transaction."""
     return sum(
-        _OVERHEAD + len(op.key.encode()) + len(key_path(op.key)) + (2 * len(op.value) if isinstance(op, Put) else 0)
+        _CHANGE_OVERHEAD_BYTES
+        + len(op.key.encode())
+        + len(key_path(op.key))
+        + (2 * len(op.value) if isinstance(op, Put) else 0)
         for op in operations
     )
 
@@ -139,21 +141,22 @@ class Image:
         self.position = 0
         """The newest revision."""
         self.tail = 0
-        """The batch that contains it."""
+        """The first revision of the newest batch, which is also the name of its node."""
         self._revisions: dict[str, int] = {}
         self._names: list[str] = []
         self._log: deque[tuple[int, int]] = deque()
+        """The first revision and the size of each batch in the log."""
         self._bytes = 0
 
     def fill(self, keys: Iterable[str]) -> None:
-        """Add the names of all keys, after applying the log. If the names were read later than the log, the image is
+        """Add the names of all keys, after applying the log. If the names were read later than the log, the index is
         right once the batches up to then are applied."""
-        self._revisions = {key: self._revisions.get(key, _UNKNOWN) for key in keys}
+        self._revisions = {key: self._revisions.get(key, _UNKNOWN_REVISION) for key in keys}
         self._names = sorted(self._revisions)
 
     @property
     def next(self) -> int:
-        """The name of the batch after the newest one."""
+        """The first revision of the next batch."""
         return self.position + 1
 
     def apply(self, first: int, data: bytes) -> Batch:
@@ -170,13 +173,13 @@ class Image:
         return batch
 
     def learn(self, key: str, revision: int) -> None:
-        """Note the revision that was read from a key's node. If it is newer than this image, the log will report it."""
-        if self._revisions.get(key) == _UNKNOWN and revision <= self.position:
+        """Record the revision that was read from a key's node. A revision ahead of the index will come with the log."""
+        if self._revisions.get(key) == _UNKNOWN_REVISION and revision <= self.position:
             self._revisions[key] = revision
 
     def unread(self, guards: Iterable[Guard]) -> list[str]:
         """Return the keys whose nodes must be read before these guards can be compared."""
-        return [guard.key for guard in guards if guard.revision and self._revisions.get(guard.key) == _UNKNOWN]
+        return [guard.key for guard in guards if guard.revision and self._revisions.get(guard.key) == _UNKNOWN_REVISION]
 
     def broken(self, guards: Iterable[Guard]) -> str | None:
         """Return the first key whose guard does not hold."""
@@ -194,17 +197,17 @@ class Image:
 
     def superfluous(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
-        superfluous: list[int] = []
+        to_trim: list[int] = []
         count, size = len(self._log), self._bytes
         for first, length in self._log:
-            if (count < LOG_NODES and size < LOG_BYTES) or len(superfluous) == _MAX_TRIMMED or first == self.tail:
+            if (count < LOG_NODES and size < LOG_BYTES) or len(to_trim) == _MAX_TRIMMED_BATCHES or first == self.tail:
                 break
-            superfluous.append(first)
+            to_trim.append(first)
             count, size = count - 1, size - length
-        return superfluous
+        return to_trim
 
     def after(self, trimmed: int) -> int:
-        """Return the oldest batch once `trimmed` batches are deleted."""
+        """Return the first revision of the oldest batch that remains once `trimmed` batches are deleted."""
         return self._log[trimmed][0]
 
     def _set(self, key: str, value: bytes | None, revision: int) -> None:
@@ -221,35 +224,36 @@ class Verdict(Enum):
 
     TAKEN = "taken"
     BROKEN = "broken"
-    """A guard does not hold, as far as the image shows."""
+    """A guard does not hold, as far as the index shows."""
     UNCHANGED = "unchanged"
-    """Its guards hold, but it changes nothing, as far as the image shows."""
+    """The commit's guards hold, but it changes nothing, as far as the index shows."""
     LATER = "later"
-    """It depends on the draft's other commits, or there is no room."""
+    """The commit must wait for the next transaction: it depends on commits in this draft, or the draft is full."""
 
 
 class TransactionDraft:
-    """A transaction in preparation. Its commits become the batch after the newest one in an image."""
+    """A transaction in preparation. Its commits become the batch that follows the newest batch in `index`."""
 
     LINKS: Final = 2
     """The number of operations at the start that fail if another batch came first."""
 
-    def __init__(self, image: Image, nonce: bytes) -> None:
-        self.first = image.next
+    def __init__(self, index: Image, nonce: bytes) -> None:
+        self.first = index.next
         self.nonce = nonce
-        self._image = image
+        self._index = index
         self._commits: list[list[Change]] = []
-        self._after: dict[str, tuple[int, bytes | None]] = {}
-        self._weight = 0
+        self._changes: dict[str, tuple[int, bytes | None]] = {}
+        """The new revision and value of each key that the draft changes."""
+        self._size = 0
 
     def __len__(self) -> int:
         return len(self._commits)
 
     def add(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> Verdict:
-        """Add a commit if possible. The keys of its guards were read."""
-        if any(guard.key in self._after for guard in guards):
+        """Add a commit if possible. The index must know the revisions of the guarded keys."""
+        if any(guard.key in self._changes for guard in guards):
             return Verdict.LATER
-        if self._image.broken(guards) is not None:
+        if self._index.broken(guards) is not None:
             return Verdict.BROKEN
         changes: list[Change] = [
             (op.key, op.value if isinstance(op, Put) else None)
@@ -257,40 +261,44 @@ class TransactionDraft:
             if isinstance(op, Put) or self._exists(op.key)
         ]
         if not changes:
-            return Verdict.LATER if any(op.key in self._after for op in operations) else Verdict.UNCHANGED
+            return Verdict.LATER if any(op.key in self._changes for op in operations) else Verdict.UNCHANGED
         added = weight(operations)
-        if self._commits and self._weight + added > _MAX_BATCH:
+        if self._commits and self._size + added > _MAX_BATCH_BYTES:
             return Verdict.LATER
-        self._weight += added
-        self._after |= {key: (self.first + len(self), value) for key, value in changes}
+        self._size += added
+        self._changes |= {key: (self.first + len(self), value) for key, value in changes}
         self._commits.append(changes)
         return Verdict.TAKEN
 
     def batch(self) -> bytes:
         """Return the data of the log's new node."""
-        oldest = self._image.after(len(self._image.superfluous()))
+        oldest = self._index.after(len(self._index.superfluous()))
         return _encode(Batch(self.nonce, oldest, self._commits))
 
     def requests(self, batch: bytes, acl: Sequence[ACL]) -> list[zk.CheckVersion | zk.Create | zk.SetData | zk.Delete]:
         """Return the transaction's operations."""
         return [
-            zk.CheckVersion(log_path(self._image.tail), _ANY),
+            zk.CheckVersion(log_path(self._index.tail), _ANY_VERSION),
             zk.Create(log_path(self.first), batch, acl, 0),
-            *_writes(self._image, self._after, acl),
-            *(zk.Delete(log_path(first), _ANY) for first in self._image.superfluous()),
+            *_build_key_writes(self._index, self._changes, acl),
+            *(zk.Delete(log_path(first), _ANY_VERSION) for first in self._index.superfluous()),
         ]
 
     def _exists(self, key: str) -> bool:
-        value = self._after.get(key)
-        return key in self._image if value is None else value[1] is not None
+        value = self._changes.get(key)
+        return key in self._index if value is None else value[1] is not None
 
 
-def _writes(
-    image: Image, after: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
+def _build_key_writes(
+    index: Image, changes: Mapping[str, tuple[int, bytes | None]], acl: Sequence[ACL]
 ) -> Iterable[zk.Create | zk.SetData | zk.Delete]:
-    for key, (revision, value) in after.items():
+    for key, (revision, value) in changes.items():
         if value is not None:
             data = b"%d\n%b" % (revision, value)
-            yield zk.SetData(key_path(key), data, _ANY) if key in image else zk.Create(key_path(key), data, acl, 0)
-        elif key in image:
-            yield zk.Delete(key_path(key), _ANY)
+            yield (
+                zk.SetData(key_path(key), data, _ANY_VERSION)
+                if key in index
+                else zk.Create(key_path(key), data, acl, 0)
+            )
+        elif key in index:
+            yield zk.Delete(key_path(key), _ANY_VERSION)

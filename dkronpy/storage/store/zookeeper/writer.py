@@ -1,4 +1,5 @@
-"""Writes to ZooKeeper."""
+"""Writes the commits of the ZooKeeper store. Each transaction appends a batch of commits to a log, and all servers race
+for the log's next position. Guards are checked against an in-memory index of the keys (see `zookeeper/tree.py`)."""
 
 from __future__ import annotations
 
@@ -14,6 +15,7 @@ from kazoo.protocol import serialization as zk
 
 from dkronpy.storage.store.connections import LEADS, ROUNDS, SLOW, WriteTurns
 from dkronpy.storage.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable, renews
+from dkronpy.storage.store.zookeeper.replica import Replica
 from dkronpy.storage.store.zookeeper.session import Lost
 from dkronpy.storage.store.zookeeper.tree import TURN, TransactionDraft, Verdict
 
@@ -24,7 +26,6 @@ if TYPE_CHECKING:
     from kazoo.security import ACL
 
     from dkronpy.storage.store.contract import Guard, Operation
-    from dkronpy.storage.store.zookeeper.replica import Replica
     from dkronpy.storage.store.zookeeper.session import Session
     from dkronpy.storage.store.zookeeper.tree import Batch, Image
 
@@ -34,53 +35,53 @@ log = logging.getLogger(__name__)
 #
 # The server that wrote last learns first where the log ends, so it would win every race as long as it has something to
 # write. Therefore a server that loses twice changes a node that all servers watch. The others then wait until they see
-# that it has written. A slow ZooKeeper would take too long for that, so there the servers take `WriteTurns`.
+# that it has written. A slow ZooKeeper would take too long for that, so there the servers use `WriteTurns`.
 
-_LOST: Final = 2
+_LOSSES_BEFORE_REQUEST: Final = 2
 """The number of races lost in a row before a server asks for its turn."""
-_LONGEST: Final = 0.2
-"""The longest time in seconds that others wait, in case the server that asked has disappeared."""
-_BETWEEN: Final = 0.002
-"""Seconds between their checks."""
+_MAX_TURN_WAIT_SECONDS: Final = 0.2
+"""The other servers wait at most this long, in case the server that asked for a turn has disappeared."""
+_TURN_POLL_SECONDS: Final = 0.002
 
 
 class Fairness:
-    """One server's part: it asks for a turn when it keeps losing, and waits while another server has its turn."""
+    """Asks for a turn when this server keeps losing races, and waits while another server has its turn."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
         self._watching = False
-        self._beginning: asyncio.Task[None] | None = None
-        self._watcher = session.watcher(self._asked_for)
-        self._lost = 0
-        self._asking = False
-        self._asked = False
+        self._watch_task: asyncio.Task[None] | None = None
+        self._watcher = session.watcher(self._on_turn_requested)
+        self._losses = 0
+        self._expects_own_request = False
+        self._peer_wants_turn = False
 
     async def wait(self, replica: Replica) -> None:
-        """Call before a transaction: if another server has asked for a turn, wait until it has written. Raises
-        Unavailable."""
-        if not self._asked:
+        """If another server has asked for a turn, wait until it has written. Raises StoreUnavailableError."""
+        if not self._peer_wants_turn:
             return
-        self._asked = False
+        self._peer_wants_turn = False
         position = (await replica.image()).position
         with suppress(TimeoutError):
-            async with asyncio.timeout(_LONGEST):
+            async with asyncio.timeout(_MAX_TURN_WAIT_SECONDS):
                 while (await replica.image()).position == position:
-                    await asyncio.sleep(_BETWEEN)
+                    await asyncio.sleep(_TURN_POLL_SECONDS)
                     await replica.update()
 
     def won(self) -> None:
-        """Call after a successful transaction."""
-        self._lost = 0
+        """Record that this server's transaction succeeded, and watch for other servers that ask for a turn."""
+        self._losses = 0
         if not self._watching:
             self._watching = True
-            self._beginning = asyncio.create_task(self._watch())
+            self._watch_task = asyncio.create_task(self._watch())
 
     async def lost(self) -> None:
-        """Call after another server's transaction came first. Raises Unavailable."""
-        self._lost += 1
-        if self._lost % _LOST == 0:
-            self._asking = self._watching
+        """Record that another server's transaction came first, and ask for a turn if it is time. Raises
+        StoreUnavailableError."""
+        self._losses += 1
+        if self._losses % _LOSSES_BEFORE_REQUEST == 0:
+            # If this server watches the node, it must not mistake its own change for another server's request.
+            self._expects_own_request = self._watching
             await self._session.ask(zk.SetData(TURN, b"", -1))
 
     async def _watch(self) -> None:
@@ -89,247 +90,253 @@ class Fairness:
         except Unavailable:
             self._watching = False  # the next transaction tries again
 
-    def _asked_for(self) -> None:
-        """The node was changed by another server or by this one, or the connection was lost."""
+    def _on_turn_requested(self) -> None:
+        """Handle the one-time watch of the turn node. It fires when any server changes the node or the connection is
+        lost."""
         self._watching = False
-        self._asked = not self._asking and self._lost < _LOST
-        self._asking = False
+        self._peer_wants_turn = not self._expects_own_request and self._losses < _LOSSES_BEFORE_REQUEST
+        self._expects_own_request = False
 
 
 # ---- Writes commits to ZooKeeper, one transaction after another. All waiting commits share the next transaction.
 
-_RETRY: Final = 0.05
-"""Seconds between tries while ZooKeeper is unavailable."""
-_LEADER: Final = b"leader"
-"""The end of the nonces of the leader's batches."""
-_GIVING_WAY: Final = 4
-"""For how many times the duration of a slow transaction other servers wait for the leader's next."""
+_RETRY_DELAY_SECONDS: Final = 0.05
+_LEADER_NONCE_SUFFIX: Final = b"leader"
+"""The leader's nonces end with this suffix, so that the other servers can recognize its batches."""
+_YIELD_TIME_FACTOR: Final = 4
+"""After a slow transaction, a server waits up to this many times its duration for the leader to write."""
 
 
 @dataclass(eq=False, slots=True)
-class _Waiting:
+class _PendingCommit:
     """A commit without an outcome yet."""
 
     guards: Sequence[Guard]
     operations: Sequence[Operation]
-    answer: asyncio.Future[int]
+    future: asyncio.Future[int]
     timer: asyncio.TimerHandle = field(init=False)
-    """Fails the commit when it has waited too long."""
-    fresh: bool = False
-    """Whether the image has everything that any server answered before this commit was accepted."""
-    tries: int = 0
+    """The timer that fails the commit when it has waited too long."""
+    index_is_current: bool = False
+    """Whether the index has all commits that were confirmed before this commit was accepted. Only then may the index
+    alone decide that a guard fails or that the commit changes nothing."""
+    open_attempts: int = 0
     """The number of transactions with this commit whose outcome is unknown. At most one of them can have happened."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Try:
+class _SentTransaction:
     """A transaction that was sent: its first revision and its commits."""
 
     first: int
-    commits: Sequence[_Waiting]
+    commits: Sequence[_PendingCommit]
 
 
 class LogWriter:
-    """Accepts commits, and settles each within `seconds`, or later while ZooKeeper keeps answering in that time."""
+    """Accepts commits and gives each its outcome within `seconds`. That time is extended while ZooKeeper keeps
+    responding."""
 
     def __init__(self, session: Session, acl: Sequence[ACL], seconds: float) -> None:
-        self._session = session
+        self.session = session
+        self.replica = Replica(session, acl, self._on_batch_applied)
         self._acl = acl
-        self._seconds = seconds
-        self._waiting: dict[_Waiting, None] = {}  # in the order of their arrival
-        self._tries: dict[bytes, _Try] = {}
-        """By nonce. All of them are for the same place in the log."""
+        self._timeout = seconds
+        self._waiting: dict[_PendingCommit, None] = {}  # in the order of their arrival
+        self._attempts: dict[bytes, _SentTransaction] = {}
+        """The transactions with an unknown outcome, by nonce. All of them are for the same position in the log."""
         self._fairness = Fairness(session)
         self._turns = WriteTurns()
         self._loop = asyncio.get_running_loop()
         self._paused_until = 0.0
-        """When (on the loop's clock) this server's newest pause has ended, or will at the latest."""
-        self._led = float("-inf")
-        """When the leader's newest batch was applied."""
+        """The time on the event loop's clock at which this server's newest pause has ended, or will end at the
+        latest."""
+        self._leader_wrote_at = float("-inf")
         self._leader_wrote = asyncio.Event()
-        """Also set when this server begins to lead."""
+        """The event is set when a batch of the leader is applied, and when this server becomes the leader."""
         self._writing: asyncio.Task[None] | None = None
         self.newest = 0
         """The newest revision of this store's own commits."""
 
-    async def commit(self, replica: Replica, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+    async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Implement `Store.commit`."""
-        waiting = _Waiting(guards, operations, self._loop.create_future())
-        latest = self._loop.time() + ROUNDS * self._seconds
-        waiting.timer = self._loop.call_later(self._seconds, self._overdue, waiting, latest)
+        commit = _PendingCommit(guards, operations, self._loop.create_future())
+        deadline = self._loop.time() + ROUNDS * self._timeout
+        commit.timer = self._loop.call_later(self._timeout, self._on_timeout, commit, deadline)
         if renews(operations):
-            self._turns.renewing(waiting.answer)
+            self._turns.renewing(commit.future)
             self._leader_wrote.set()
-            self._waiting = {waiting: None} | self._waiting
+            self._waiting = {commit: None} | self._waiting
         else:
-            self._waiting[waiting] = None
+            self._waiting[commit] = None
 
-        def answered(answer: asyncio.Future[int]) -> None:
-            answer.exception()  # in case the caller was cancelled
-            waiting.timer.cancel()
-            del self._waiting[waiting]
+        def on_done(future: asyncio.Future[int]) -> None:
+            future.exception()  # in case the caller was cancelled
+            commit.timer.cancel()
+            del self._waiting[commit]
 
-        waiting.answer.add_done_callback(answered)
+        commit.future.add_done_callback(on_done)
         if self._writing is None:
-            self._writing = asyncio.create_task(self._write(replica))
-        return await asyncio.shield(waiting.answer)
+            self._writing = asyncio.create_task(self._write())
+        return await asyncio.shield(commit.future)
 
     async def close(self) -> None:
         """Finish the accepted commits."""
-        await asyncio.gather(*(waiting.answer for waiting in self._waiting), return_exceptions=True)
+        await asyncio.gather(*(commit.future for commit in self._waiting), return_exceptions=True)
         if self._writing is not None:
             self._writing.cancel()
             await asyncio.gather(self._writing, return_exceptions=True)
 
-    def applied(self, first: int, batch: Batch) -> None:
-        """Settle the tries for this place in the log: the one whose batch is there has succeeded, the others have
-        failed."""
-        if batch.nonce.endswith(_LEADER):
-            self._led = self._loop.time()
+    def _on_batch_applied(self, first: int, batch: Batch) -> None:
+        """Resolve the attempts for this position in the log. Only the attempt with the batch's nonce has succeeded."""
+        if batch.nonce.endswith(_LEADER_NONCE_SUFFIX):
+            self._leader_wrote_at = self._loop.time()
             self._leader_wrote.set()
-        for nonce, each in list(self._tries.items()):
-            if each.first == first:
-                del self._tries[nonce]
-                for revision, waiting in enumerate(each.commits, first):
-                    waiting.tries -= 1
-                    if nonce == batch.nonce and not waiting.answer.done():
+        for nonce, attempt in list(self._attempts.items()):
+            if attempt.first == first:
+                del self._attempts[nonce]
+                for revision, commit in enumerate(attempt.commits, first):
+                    commit.open_attempts -= 1
+                    if nonce == batch.nonce and not commit.future.done():
                         self.newest = revision
-                        waiting.answer.set_result(revision)
+                        commit.future.set_result(revision)
 
-    async def _write(self, replica: Replica) -> None:
+    async def _write(self) -> None:
         try:
             while self._waiting:
                 try:
-                    await self._write_batch(replica)
+                    await self._write_batch()
                 except Unavailable as error:
                     log.debug("retrying commits: %s", error)
-                    await asyncio.sleep(_RETRY)
+                    await asyncio.sleep(_RETRY_DELAY_SECONDS)
                 for _ in range(2):  # callers that just got an answer may commit again: include it
                     await asyncio.sleep(0)
         except Exception:
             log.exception("commits to ZooKeeper failed")
-            for waiting in tuple(self._waiting):
-                self._give_up(waiting)
+            for commit in tuple(self._waiting):
+                self._give_up(commit)
         finally:
             self._writing = None
 
-    async def _write_batch(self, replica: Replica) -> None:
-        """Raises Unavailable if the transaction should be tried again."""
-        if self._tries:
-            await replica.catch_up()
-            self._forget(await replica.image())
-        await self._fairness.wait(replica)
-        await self._session.connected()
-        image = await replica.image()
-        if unread := [key for waiting in self._waiting for key in image.unread(waiting.guards)]:
-            await replica.learn(unread)
+    async def _write_batch(self) -> None:
+        """Send one transaction, or make the reads that it needs first. Raises StoreUnavailableError if it should be
+        retried."""
+        if self._attempts:
+            await self.replica.catch_up()
+            self._fail_trimmed_attempts(await self.replica.image())
+        await self._fairness.wait(self.replica)
+        await self.session.connected()
+        index = await self.replica.image()
+        if unread := [key for commit in self._waiting for key in index.unread(commit.guards)]:
+            await self.replica.learn(unread)
             return
-        draft = TransactionDraft(image, os.urandom(8) + (_LEADER if self._turns.leads else b""))
-        taken: list[_Waiting] = []
-        doubtful = False
-        for waiting in tuple(self._waiting):
-            if waiting.answer.done():
+        draft = TransactionDraft(index, os.urandom(8) + (_LEADER_NONCE_SUFFIX if self._turns.leads else b""))
+        included: list[_PendingCommit] = []
+        needs_catch_up = False
+        for commit in tuple(self._waiting):
+            if commit.future.done():
                 continue
-            match draft.add(waiting.guards, waiting.operations):
+            match draft.add(commit.guards, commit.operations):
                 case Verdict.TAKEN:
-                    taken.append(waiting)
+                    included.append(commit)
                 case Verdict.LATER:
                     pass
-                case Verdict.BROKEN if waiting.fresh:
-                    waiting.answer.set_exception(Conflict(image.broken(waiting.guards) or ""))
-                case Verdict.UNCHANGED if waiting.fresh:
-                    waiting.answer.set_result(image.position)
+                case Verdict.BROKEN if commit.index_is_current:
+                    commit.future.set_exception(Conflict(index.broken(commit.guards) or ""))
+                case Verdict.UNCHANGED if commit.index_is_current:
+                    commit.future.set_result(index.position)
                 case Verdict.BROKEN | Verdict.UNCHANGED:
-                    doubtful = True
-        if taken:
-            await self._send(replica, draft, taken)
-        elif doubtful:
+                    needs_catch_up = True
+        if included:
+            await self._send(draft, included)
+        elif needs_catch_up:
             accepted = tuple(self._waiting)
-            await replica.catch_up()
-            for waiting in accepted:
-                waiting.fresh = True
+            await self.replica.catch_up()
+            for commit in accepted:
+                commit.index_is_current = True
 
-    async def _send(self, replica: Replica, draft: TransactionDraft, taken: Sequence[_Waiting]) -> None:
+    async def _send(self, draft: TransactionDraft, included: Sequence[_PendingCommit]) -> None:
         batch = draft.batch()
-        self._tries[draft.nonce] = _Try(draft.first, taken)
-        for waiting in taken:
-            waiting.tries += 1
+        self._attempts[draft.nonce] = _SentTransaction(draft.first, included)
+        for commit in included:
+            commit.open_attempts += 1
         accepted, sent = tuple(self._waiting), self._loop.time()
         try:
-            failed = await self._transact(replica, draft.requests(batch, self._acl))
+            failed = await self._transact(draft.requests(batch, self._acl))
         except Lost:
+            # The outcome is unknown, so the attempt stays registered until the log shows whether it was written.
             raise
         except StoreError as error:
-            self._rejected(draft.nonce, error)
+            self._fail_attempt(draft.nonce, error)
             return
         seconds = self._loop.time() - sent
         if failed is None:
-            replica.advance(draft.first, batch)
+            self.replica.advance(draft.first, batch)
             self._fairness.won()
-            for waiting in accepted:  # the image was the newest
-                waiting.fresh = True
+            for commit in accepted:  # the success proves that the index was up to date
+                commit.index_is_current = True
         elif failed[0] >= TransactionDraft.LINKS:
-            self._rejected(
-                draft.nonce, replica.spoiled(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}")
+            self._fail_attempt(
+                draft.nonce, self.replica.spoiled(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}")
             )
         else:
             if seconds < SLOW:
                 await self._fairness.lost()
-            await replica.reach(draft.first)
-        if seconds >= SLOW and not self._turns.leads and sent - self._led < LEADS:
-            await self._give_way(seconds)
+            await self.replica.reach(draft.first)
+        if seconds >= SLOW and not self._turns.leads and sent - self._leader_wrote_at < LEADS:
+            await self._yield_to_leader(seconds)
         elif failed is None:
             await self._turns.after_own(seconds)
         self._paused_until = self._loop.time()
 
-    async def _transact(self, replica: Replica, requests: Sequence[Any]) -> tuple[int, ZookeeperError] | None:
-        """Do what `Session.commit` does. If that is slow, ask for the batch that takes this place in the log meanwhile:
-        later, the request would wait behind those of other tasks, which are as slow."""
-        timer = self._loop.call_later(SLOW / 2, replica.read_ahead)
+    async def _transact(self, requests: Sequence[Any]) -> tuple[int, ZookeeperError] | None:
+        """Commit a transaction. If that is slow, prefetch the batch that takes this position in the log. A later read
+        would have to wait behind the requests of other tasks, which are just as slow."""
+        timer = self._loop.call_later(SLOW / 2, self.replica.read_ahead)
         try:
-            return await self._session.commit(requests)
+            return await self.session.commit(requests)
         finally:
             timer.cancel()
 
-    async def _give_way(self, seconds: float) -> None:
-        """Wait until the leader has written, after a slow transaction of `seconds`. Two other servers would otherwise
-        keep it out: it learns only from its answer that it has lost, and by then the next transaction is on its way."""
+    async def _yield_to_leader(self, seconds: float) -> None:
+        """Wait until the leader has written, after a slow transaction that took `seconds`. Otherwise two servers could
+        starve the leader: by the time that it learns that it lost a race, their next transaction is already on its
+        way."""
         self._leader_wrote.clear()
-        self._paused_until = self._loop.time() + _GIVING_WAY * seconds
+        self._paused_until = self._loop.time() + _YIELD_TIME_FACTOR * seconds
         with suppress(TimeoutError):
             async with asyncio.timeout_at(self._paused_until):
                 await self._leader_wrote.wait()
 
-    def _rejected(self, nonce: bytes, error: StoreError) -> None:
+    def _fail_attempt(self, nonce: bytes, error: StoreError) -> None:
         """Fail the commits of a transaction that did not happen and would fail again."""
-        for waiting in self._tries.pop(nonce).commits:
-            waiting.tries -= 1
-            if not waiting.answer.done():
+        for commit in self._attempts.pop(nonce).commits:
+            commit.open_attempts -= 1
+            if not commit.future.done():
                 unknown = OutcomeUnknown(f"ZooKeeper rejected a commit that it may have written before: {error}")
-                waiting.answer.set_exception(unknown if waiting.tries else copy(error))
+                commit.future.set_exception(unknown if commit.open_attempts else copy(error))
 
-    def _forget(self, image: Image) -> None:
-        """Fail the tries whose place the log no longer has: their outcome stays unknown."""
-        for nonce, each in list(self._tries.items()):
-            if each.first <= image.position:
-                del self._tries[nonce]
-                for waiting in each.commits:
-                    waiting.tries -= 1
-                    if not waiting.answer.done():
-                        waiting.answer.set_exception(
+    def _fail_trimmed_attempts(self, index: Image) -> None:
+        """Fail the attempts whose position was trimmed from the log, because their outcome can't be learned any
+        more."""
+        for nonce, attempt in list(self._attempts.items()):
+            if attempt.first <= index.position:
+                del self._attempts[nonce]
+                for commit in attempt.commits:
+                    commit.open_attempts -= 1
+                    if not commit.future.done():
+                        commit.future.set_exception(
                             OutcomeUnknown("ZooKeeper's log no longer shows whether a commit was written")
                         )
 
-    def _overdue(self, waiting: _Waiting, latest: float) -> None:
-        """Give up a commit, unless it only waits for other requests and it is not yet `latest`."""
-        due = min(max(self._session.answered, self._paused_until) + self._seconds, latest)
+    def _on_timeout(self, commit: _PendingCommit, deadline: float) -> None:
+        """Fail a commit that has waited too long. Until `deadline`, keep waiting if ZooKeeper serves other requests."""
+        due = min(max(self.session.answered, self._paused_until) + self._timeout, deadline)
         if due > self._loop.time():
-            waiting.timer = self._loop.call_at(due, self._overdue, waiting, latest)
+            commit.timer = self._loop.call_at(due, self._on_timeout, commit, deadline)
         else:
-            self._give_up(waiting)
+            self._give_up(commit)
 
-    def _give_up(self, waiting: _Waiting) -> None:
-        if waiting.answer.done():
+    def _give_up(self, commit: _PendingCommit) -> None:
+        if commit.future.done():
             return
-        kind = OutcomeUnknown if waiting.tries else Unavailable
-        waiting.answer.set_exception(kind(f"ZooKeeper did not answer a commit: {self._session.trouble()}"))
+        error_type = OutcomeUnknown if commit.open_attempts else Unavailable
+        commit.future.set_exception(error_type(f"ZooKeeper did not answer a commit: {self.session.trouble()}"))

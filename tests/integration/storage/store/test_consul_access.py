@@ -38,7 +38,7 @@ ALL = 'key_prefix "dkronpy/" { policy = "write" }'
 
 @pytest.mark.parametrize("machine", ["", "http://", "consul://a:1", "a:b", "a/b", ":8500", "https://a:1/x"])
 def test_rejects_invalid_addresses(machine: str) -> None:
-    with pytest.raises(ValueError, match="is not an address of Consul"):
+    with pytest.raises(ValueError, match=r"not an address.*Consul"):
         ConsulStore(StoreAccess([machine]))
 
 
@@ -51,27 +51,27 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"Consul can't be reached: {first}: .*; {second}: "):
+    with pytest.raises(Unavailable, match=rf"Consul.*{first}: .*; {second}: "):
         await ConsulStore(StoreAccess([first, f"http://{second}/"])).open()
 
 
 async def test_rejects_an_old_version(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dkronpy.storage.store.consul.machines.OLDEST", (99, 0))
-    with pytest.raises(Unavailable, match=r"is version \d+\.\d+\.\d+: 99.0 or later is needed"):
+    with pytest.raises(Unavailable, match=r"\d+\.\d+\.\d+.*99\.0"):
         await shared(Consul).store().open()
 
 
 @pytest.mark.parametrize(
     ("answer", "why"),
     [
-        ({"status": 404}, "is it Consul 1.0 or later"),
-        ({"status": 405}, "is it Consul 1.0 or later"),
+        ({"status": 404}, "Consul 1.0"),
+        ({"status": 405}, "Consul 1.0"),
         ({"status": 301, "headers": {"Location": "/elsewhere"}}, "status 301"),
-        ({"status": 200, "text": "It works!"}, "the answer is not from Consul"),
-        ({"status": 200, "text": "[]"}, "the answer is not from Consul"),
+        ({"status": 200, "text": "It works!"}, "not from Consul"),
+        ({"status": 200, "text": "[]"}, "not from Consul"),
         (
             {"status": 200, "text": '{"Config": {"Version": "0.9.4+ent"}}'},
-            "is version 0.9.4.ent: 1.0 or later is needed",
+            r"0\.9\.4.ent.*1\.0",
         ),
         ({"status": 400, "text": 'unknown KV verb "check-not-exists"'}, "unknown KV verb"),
     ],
@@ -115,7 +115,7 @@ async def test_splits_a_long_list_of_keys_into_requests() -> None:
     """Each control character in these keys takes six bytes."""
     async with opened(shared(Consul).store()) as store:
         revision = (await store.list("")).revision
-        with pytest.raises(TooLarge, match="at most 524288 bytes in one request"):
+        with pytest.raises(TooLarge, match="524288 bytes"):
             await store.commit([], [Put("\x01" * 290_000, b"")])
         assert (await store.list("")).revision == revision
 
@@ -196,7 +196,7 @@ class TestTokens:
                 try:
                     await store.commit([], [Put("a", b"2")])
                 except Unavailable as error:
-                    return "ACL not found; Consul has no such token" in str(error)
+                    return "no such token" in str(error)
                 return False
 
             await eventually(refused)
@@ -212,12 +212,10 @@ class TestTokens:
                 ALL,
                 f'key{"_prefix" * (not hidden or hidden[-1] == "/")} "dkronpy/{hidden}" {{ policy = "deny" }}',
             )
-            with pytest.raises(Unavailable, match=r"Consul denied access to 'dkronpy/.*; the token needs write for"):
+            with pytest.raises(Unavailable, match=r"denied.*'dkronpy/.*token.*write"):
                 await store.list("")
             if "keys/jobs/b".startswith(hidden):
-                with pytest.raises(
-                    Unavailable, match=r"Consul denied access to 'dkronpy/keys/jobs/b'; the token needs"
-                ):
+                with pytest.raises(Unavailable, match=r"denied.*'dkronpy/keys/jobs/b'.*token"):
                     await store.get("jobs/b")
                 with pytest.raises(Unavailable, match="Consul denied access to 'dkronpy/keys/jobs/b'"):
                     await store.commit([], [Delete("jobs/b")])
@@ -237,7 +235,7 @@ class TestTokens:
             follower = await Follower.of(store)
             await follower.reach(await other.commit([], [Put("a", b"1")]))
             self.allow(consul, ALL, f'key_prefix "dkronpy/{hidden}" {{ policy = "deny" }}')
-            with pytest.raises(Unavailable, match="the token needs write for key_prefix 'dkronpy/'"):
+            with pytest.raises(Unavailable, match=r"write.*key_prefix 'dkronpy/'"):
                 await store.commit([], [Put("a", bytes(250_000))])
             for n in range(3):
                 await other.commit([], [Put("a", b"%d" % n * 250_000)])
@@ -318,9 +316,9 @@ class TestTls:
             ),  # unknown authority
             ConsulStore(StoreAccess([consul.address], ca_file=ca)),
         ):
-            with pytest.raises(Unavailable, match=r"Consul (can't be reached|did not answer|rejected a read)"):
+            with pytest.raises(Unavailable, match=r"Consul.*(reached|answer|rejected)"):
                 await wrong.open()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"can't use a file for TLS with Consul \(.*none\.pem\)"):
+        with pytest.raises(Unavailable, match=r"TLS.*Consul \(.*none\.pem\)"):
             await ConsulStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

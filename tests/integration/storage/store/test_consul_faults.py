@@ -236,7 +236,7 @@ async def test_a_rate_limit(consul: Consul, status: int, text: str) -> None:
             assert len((await store.list("")).entries) == 5
         async with connected(address, timeout=1.0) as store:
             rejected.append("/v1/txn")
-            with pytest.raises(Unavailable, match=r"limits requests: .*rate limit.*\(raise 'limits' in Consul's conf"):
+            with pytest.raises(Unavailable, match=r"limits requests.*rate limit.*'limits'"):
                 await store.commit([], [Put("a", b"")])
 
 

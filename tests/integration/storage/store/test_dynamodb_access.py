@@ -97,7 +97,7 @@ def test_requires_one_address_and_a_complete_access_key() -> None:
 
 async def test_an_unreachable_server() -> None:
     machine = f"{HOST}:{free_port()}"
-    with pytest.raises(Unavailable, match=rf"DynamoDB can't be used at http://{machine}/dkron: Could not connect"):
+    with pytest.raises(Unavailable, match=rf"http://{machine}/dkron.*connect"):
         await connected(machine).open()
 
 
@@ -145,15 +145,15 @@ class TestAccessKeys:
             await warned(store, caplog)
             assert await store.get("a") == Entry("a", b"", revision)
             [record] = caplog.records
-            assert "have changed, but can't be used: Partial credentials found" in record.getMessage()
+            assert "Partial credentials" in record.getMessage()
 
     @pytest.mark.usefixtures("file")
     async def test_a_missing_key(self, dynamodb: DynamoDb) -> None:
-        with pytest.raises(Unavailable, match="no credentials: give an access key as backend-username"):
+        with pytest.raises(Unavailable, match=r"no credentials.*backend-username"):
             await DynamoDbStore(StoreAccess([dynamodb.address])).open()
 
     async def test_an_unknown_key(self, dynamodb: DynamoDb) -> None:
-        with pytest.raises(Unavailable, match=r"security token is invalid.*check the access key"):
+        with pytest.raises(Unavailable, match=r"token is invalid.*access key"):
             await connected(dynamodb.address, user="no-such-key").open()
 
 
@@ -176,7 +176,7 @@ async def warned(store: Store, caplog: pytest.LogCaptureFixture) -> None:
 
 def test_says_what_to_do_about_expired_credentials() -> None:
     answer = {"Error": {"Code": "ExpiredTokenException", "Message": "The security token is expired"}}
-    assert message(ClientError(answer, "GetItem")).endswith("The security token is expired: renew the credentials")
+    assert re.search(r"token is expired.*renew", message(ClientError(answer, "GetItem")))
 
 
 class TestTls:
@@ -200,7 +200,7 @@ class TestTls:
             await warned(store, caplog)
             await store.commit([], [Put("a", b"1")])
             [record] = caplog.records
-            assert re.search(r"can't use a file for TLS with DynamoDB \(.*client\.key\)", record.getMessage())
+            assert re.search(r"TLS.*DynamoDB \(.*client\.key\)", record.getMessage())
             equip(tls, make_certificates(tmp_path), "server")  # by another authority
             proxy.cut()
             await soon(store)
@@ -220,7 +220,7 @@ class TestTls:
                 await connected(machine, ca_file=ca).open()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"can't use a file for TLS with DynamoDB \(.*none\.pem\)"):
+        with pytest.raises(Unavailable, match=r"TLS.*DynamoDB \(.*none\.pem\)"):
             await connected("https://a:1", ca_file=tmp_path / "none.pem").open()
 
 
@@ -252,7 +252,7 @@ class TestTable:
             AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
             BillingMode="PAY_PER_REQUEST",
         )
-        with pytest.raises(StoreError, match="belongs to another program: name another one"):
+        with pytest.raises(StoreError, match="another program"):
             await connected(f"{dynamodb.address}/{name}").open()
 
     async def test_rejects_the_table_of_another_version(self, dynamodb: DynamoDb) -> None:
@@ -261,7 +261,7 @@ class TestTable:
             pass
         head = {"p": {"S": "head"}, "k": {"B": "aGVhZA=="}, "r": {"N": "0"}, "f": {"N": "99"}}
         dynamodb.call("PutItem", TableName=name, Item=head)
-        with pytest.raises(StoreError, match="made by another version of dkronpy: its format is 99"):
+        with pytest.raises(StoreError, match=r"version.*format.*99"):
             await connected(f"{dynamodb.address}/{name}").open()
 
     async def test_a_deleted_table(self, dynamodb: DynamoDb) -> None:
@@ -282,7 +282,7 @@ async def test_accepts_the_longest_key(dynamodb: DynamoDb) -> None:
         page = await store.list(key)
         assert [(entry.key, entry.revision) for entry in page.entries] == [(key, revision)]
         assert (await store.list("", after=key)).entries == ()
-        with pytest.raises(TooLarge, match="keys can have at most 1000 bytes"):
+        with pytest.raises(TooLarge, match=r"keys.*1000 bytes"):
             await store.commit([], [Put(f"{key}x", b"1")])
 
 

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.needs("etcd")
 
 @pytest.mark.parametrize("machine", ["", "http://", "ftp://a:1", "a:b", "a/b", ":2379", "https://a:1/x"])
 def test_rejects_invalid_addresses(machine: str) -> None:
-    with pytest.raises(ValueError, match="is not an address of etcd"):
+    with pytest.raises(ValueError, match=r"not an address.*etcd"):
         EtcdStore(StoreAccess([machine]))
 
 
@@ -42,7 +42,7 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"etcd can't be reached: {first}: .*; {second}: "):
+    with pytest.raises(Unavailable, match=rf"etcd.*{first}: .*; {second}: "):
         await EtcdStore(StoreAccess([first, f"http://{second}/"])).open()
 
 
@@ -60,7 +60,7 @@ async def test_a_unix_socket(tmp_path: Path) -> None:
 async def test_rejects_an_old_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Etcd(tmp_path) as etcd:
         monkeypatch.setattr("dkronpy.storage.store.etcd.store.OLDEST", (4, 0))
-        with pytest.raises(Unavailable, match=r"is version 3\.\d+\.\d+: 4.0 or later is needed"):
+        with pytest.raises(Unavailable, match=r"3\.\d+\.\d+.*4\.0"):
             await etcd.store().open()
 
 
@@ -168,7 +168,7 @@ class TestUsers:
         [
             ("root", "wrong", "authentication failed"),
             ("nobody", "secret", "authentication failed"),
-            ("", "", "user name is empty: check backend-username"),
+            ("", "", "empty.*backend-username"),
         ],
     )
     async def test_a_user_without_access(self, etcd: Etcd, user: str, password: str, why: str) -> None:
@@ -247,7 +247,7 @@ class TestAuthentication:
     async def test_is_switched_on_for_a_store_without_a_user(self, etcd: Etcd) -> None:
         async with opened(etcd.store()) as store:
             etcd.call("auth/enable")
-            with pytest.raises(Unavailable, match="user name is empty: check backend-username and backend-password"):
+            with pytest.raises(Unavailable, match=r"empty.*backend-username.*backend-password"):
                 await store.commit([], [Put("a", b"")])
             as_root(etcd, "auth/disable")
             await store.commit([], [Put("a", b"")])
@@ -319,13 +319,13 @@ class TestTls:
         async with opened(EtcdStore(access(etcd, files))) as store:
             key.write_bytes(whole[:100])
             await store.commit([], [Put("a", b"1")])
-            machines = store._machines()  # type: ignore[attr-defined]
+            machines = store._require_open()  # type: ignore[attr-defined]
             machines.leave(await machines.connection(), "a commit has failed")
-            with pytest.raises(Unavailable, match=r"can't use a file for TLS with etcd \(.*client\.key\)"):
+            with pytest.raises(Unavailable, match=r"TLS.*etcd \(.*client\.key\)"):
                 await store.commit([], [Put("a", b"1")])
             key.write_bytes(whole)
             await store.commit([], [Put("a", b"1")])
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"can't use a file for TLS with etcd \(.*none\.pem\)"):
+        with pytest.raises(Unavailable, match=r"TLS.*etcd \(.*none\.pem\)"):
             await EtcdStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

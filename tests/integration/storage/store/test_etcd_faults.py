@@ -221,7 +221,7 @@ class TestCluster:
 async def test_a_watch_starts_on_a_connection_that_breaks(etcd: Etcd, steps: int) -> None:
     """grpc never finishes a write if the call is cancelled in its first steps."""
     async with opened(EtcdStore(StoreAccess([etcd.address], timeout=2.0, patience=WITHIN))) as store:
-        machines = store._machines()  # type: ignore[attr-defined]
+        machines = store._require_open()  # type: ignore[attr-defined]
         connection = await machines.connection()
         follower = await Follower.of(store)
         while not connection.watches:  # noqa: ASYNC110 -- each step of the loop counts
@@ -237,7 +237,7 @@ async def test_closing_a_connection_cancels_no_callers(etcd: Etcd) -> None:
     """grpc cancels the tasks that wait for its calls."""
     async with connected(etcd.address) as store:
         etcd.pause()
-        machines = store._machines()  # type: ignore[attr-defined]
+        machines = store._require_open()  # type: ignore[attr-defined]
         calls = [asyncio.create_task(call) for call in (store.commit([], [Put("a", b"")]), store.get("a"))]
         await asyncio.sleep(0.1)
         while not all(call.done() for call in calls):
@@ -251,7 +251,7 @@ async def test_closing_a_connection_cancels_no_callers(etcd: Etcd) -> None:
 async def test_calls_on_a_retired_connection_end_by_themselves(etcd: Etcd) -> None:
     """grpc ends them a few milliseconds after their time limit, which is when the connection closes."""
     async with opened(EtcdStore(StoreAccess([etcd.address], timeout=1.0, patience=WITHIN))) as store:
-        machines = store._machines()  # type: ignore[attr-defined]
+        machines = store._require_open()  # type: ignore[attr-defined]
         connection = await machines.connection()
         etcd.pause()
         calls = [asyncio.create_task(call) for call in (store.commit([], [Put("a", b"")]), store.get("a"))]

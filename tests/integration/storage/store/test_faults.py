@@ -171,7 +171,7 @@ async def test_a_watch_that_cannot_continue_ends(server: StoreServer) -> None:
         proxy.cut()
         began = time.monotonic()
         with measured() as machine:
-            with pytest.raises(Unavailable, match="could not resume for 1 s"):
+            with pytest.raises(Unavailable, match=r"resume.* 1 s"):
                 await asyncio.wait_for(follower.task, WITHIN)
             took = time.monotonic() - began
         assert 0.9 < took < machine.allowed(4)

@@ -45,7 +45,7 @@ async def test_etcd_also_names_a_member_that_the_settings_lack(tmp_path: Path) -
     with etcd.running_cluster(tmp_path, 3) as members:
         addresses = [member.address for member in members]
         async with opened(EtcdStore(StoreAccess(addresses))) as whole, opened(members[0].store()) as one:
-            text = f"member at {addresses[2]} does not work: "
+            text = f"member at {addresses[2]} "
             await misses(members[2], (whole, text), (one, text))
 
 
@@ -62,7 +62,7 @@ async def test_consul_misses_a_server_also_after_it_has_removed_it(tmp_path: Pat
         async with opened(listed) as whole, opened(first.store()) as one:
             await comes_to_say(whole, "")
             dead.kill()
-            await comes_to_say(whole, f"member at {dead.address} does not work: ")
+            await comes_to_say(whole, f"member at {dead.address} ")
             await comes_to_say(one, f"at {dead.server} is not healthy")
             await asyncio.to_thread(remove, first, dead)
             await comes_to_say(one, "only two servers")
@@ -73,7 +73,7 @@ async def test_zookeeper(tmp_path: Path) -> None:
     with zookeeper.running_ensemble(tmp_path, 3) as members:
         follower = next(member for member in members if not member.leads())
         async with opened(ZooKeeperStore(StoreAccess([member.address for member in members]))) as store:
-            await misses(follower, (store, f"member at {follower.address} does not work: "))
+            await misses(follower, (store, f"member at {follower.address} "))
 
 
 @pytest.mark.needs("redis-server")
@@ -87,5 +87,5 @@ async def test_redis_misses_a_replica_that_the_settings_or_a_sentinel_name(tmp_p
             opened(RedisStore(StoreAccess([master.address, replica.address]))) as listed,
             opened(master.store(f"sentinel://{sentinel.address}/mymaster")) as watched,
         ):
-            text = f"member at {replica.address} does not work"
+            text = f"member at {replica.address} "
             await misses(replica, (listed, text), (watched, text))

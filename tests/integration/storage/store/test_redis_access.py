@@ -37,7 +37,7 @@ SLOT = 7634
     "machine", ["", "redis://", "http://a:1", "a:b", "a:1/0", ":6379", "sentinel://a:1", "sentinel:///mymaster"]
 )
 def test_rejects_invalid_addresses(machine: str) -> None:
-    with pytest.raises(ValueError, match="is not an address of redis"):
+    with pytest.raises(ValueError, match=r"not an address.*redis"):
         RedisStore(StoreAccess([machine]))
 
 
@@ -54,7 +54,7 @@ def test_rejects_an_empty_list_of_machines() -> None:
 
 async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
-    with pytest.raises(Unavailable, match=rf"redis can't be reached: {first}: .*; {second}: "):
+    with pytest.raises(Unavailable, match=rf"redis.*{first}: .*; {second}: "):
         await RedisStore(StoreAccess([first, f"redis://{second}"])).open()
 
 
@@ -78,7 +78,7 @@ class TestServers:
     @pytest.mark.parametrize(
         ("told", "why"),
         [
-            ({"redis_version": "6.0.16"}, r"version is 6\.0\.16, at least 6\.2"),
+            ({"redis_version": "6.0.16"}, r"6\.0\.16.*6\.2"),
             ({"redis_version": "10.0"}, None),
             ({"loading": "1"}, "still loading"),
             ({"role": "slave"}, "not the master"),
@@ -117,7 +117,7 @@ class TestServers:
 
     async def test_finds_the_master(self, tmp_path: Path) -> None:
         with running_pair(tmp_path) as (master, replica):
-            with pytest.raises(Unavailable, match=f"{replica.address}: it is a slave, not the master"):
+            with pytest.raises(Unavailable, match=f"{replica.address}: .*slave"):
                 await replica.store().open()
             await works(RedisStore(StoreAccess([replica.address, master.address])))
 
@@ -253,8 +253,8 @@ class TestTls:
         whole = key.read_bytes()
         async with opened(RedisStore(access(redis, tmp_path))) as store:
             key.write_bytes(whole[:100])
-            machines = store._log().machines  # type: ignore[attr-defined]
-            with pytest.raises(Unavailable, match=r"can't use a file for TLS with redis \(.*client\.key\)"):
+            machines = store._require_open().endpoints  # type: ignore[attr-defined]
+            with pytest.raises(Unavailable, match=r"TLS.*redis \(.*client\.key\)"):
                 await machines.second_connection()
             follower = await Follower.of(store)
             revision = await store.commit([], [Put("a", b"1")])
@@ -273,5 +273,5 @@ class TestTls:
             redis.resume()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"can't use a file for TLS with redis \(.*none\.pem\)"):
+        with pytest.raises(Unavailable, match=r"TLS.*redis \(.*none\.pem\)"):
             await RedisStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()

@@ -189,10 +189,10 @@ async def test_watches_follow_commits_to_another_server(redis: Redis, tmp_path: 
         store = RedisStore(StoreAccess([redis.address, other.address]))
         async with opened(store):
             follower = await Follower.of(store)
-            machines = store._log().machines
+            machines = store._require_open().endpoints
 
             async def follows() -> bool:
-                return sum(wire.broken is None for wire in machines._wires) == 2
+                return sum(wire.broken is None for wire in machines._pipelines) == 2
 
             await eventually(follows)
             await follower.reach(await soon(store))

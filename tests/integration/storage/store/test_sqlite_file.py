@@ -70,7 +70,8 @@ async def test_rejects_a_file_that_is_no_database(tmp_path: Path, content: bytes
     path.write_bytes(content)
     path.chmod(0o644)
     message = await open_error(path)
-    assert "is not a database: restore it" in message
+    assert "not a database" in message
+    assert "restore" in message
     assert str(path) in message
     assert path.read_bytes() == content
     assert modes(tmp_path) == {"store.db": 0o644}

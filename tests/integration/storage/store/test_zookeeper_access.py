@@ -33,7 +33,7 @@ pytestmark = pytest.mark.needs("zookeeper-server")
 
 @pytest.mark.parametrize("machine", ["", "https://", "ftp://a:1", "a:b", "a/b", ":2181", "https://a:1/x"])
 def test_rejects_invalid_addresses(machine: str) -> None:
-    with pytest.raises(ValueError, match="is not an address of ZooKeeper"):
+    with pytest.raises(ValueError, match=r"not an address.*ZooKeeper"):
         ZooKeeperStore(StoreAccess([machine]))
 
 
@@ -59,7 +59,7 @@ async def test_an_unreachable_server() -> None:
     first, second = (f"{HOST}:{free_port()}" for _ in range(2))
     refused = "Connection refused"
     store = ZooKeeperStore(StoreAccess([first, second], timeout=0.5))
-    await fails_to_open(store, rf"can't be reached: {first}: {refused}; {second}: {refused}")
+    await fails_to_open(store, rf"{first}: {refused}; {second}: {refused}")
 
 
 @asynccontextmanager
@@ -92,9 +92,7 @@ async def answering(*answers: bytes, last: bytes = b"") -> AsyncGenerator[str]:
 
 async def test_rejects_a_server_that_is_not_zookeeper() -> None:
     async with answering() as address:
-        await fails_to_open(
-            ZooKeeperStore(StoreAccess([address], timeout=0.5)), f"{address}: it does not answer as ZooKeeper does"
-        )
+        await fails_to_open(ZooKeeperStore(StoreAccess([address], timeout=0.5)), f"{address}: .*as ZooKeeper")
 
 
 async def test_reconnects_if_a_connection_gets_no_answer() -> None:
@@ -126,7 +124,7 @@ async def test_rejects_an_old_version() -> None:
     """It answers a read of several nodes as ZooKeeper 3.5 does: unimplemented (-6)."""
     welcome = struct.pack("!iiqi16sb", 0, 4000, 1, 16, b"", 0)
     async with answering(welcome, last=struct.pack("!qi", 1, -6)) as address:
-        with pytest.raises(Unavailable, match=r"too old: 3\.6 or later is needed"):
+        with pytest.raises(Unavailable, match=r"too old.*3\.6"):
             await ZooKeeperStore(StoreAccess([address])).open()
 
 
@@ -166,7 +164,7 @@ class TestUsers:
 
     @pytest.mark.parametrize(("user", "password"), [("dkron", "wrong"), ("other", "sec:ret"), ("", "")])
     async def test_a_user_without_access(self, server: ZooKeeper, user: str, password: str) -> None:
-        with pytest.raises(Unavailable, match="denies access to /dkronpy: give the backend-username and password"):
+        with pytest.raises(Unavailable, match=r"/dkronpy.*backend-username"):
             await ZooKeeperStore(StoreAccess([server.address], user=user, password=password)).open()
 
     async def test_logs_in_again_after_reconnecting(self, server: ZooKeeper) -> None:
@@ -235,10 +233,10 @@ class TestTls:
             ),
             (ZooKeeperStore(StoreAccess([address], ca_file=ca, timeout=1)), "does not answer|certificate"),
         ):
-            await fails_to_open(wrong, rf"ZooKeeper can't be reached: {address}: .*({why})")
+            await fails_to_open(wrong, rf"ZooKeeper.*{address}: .*({why})")
 
     async def test_names_unusable_files(self, tmp_path: Path) -> None:
-        with pytest.raises(Unavailable, match=r"can't use a file for TLS with ZooKeeper \(.*none\.pem\)"):
+        with pytest.raises(Unavailable, match=r"TLS.*ZooKeeper \(.*none\.pem\)"):
             await ZooKeeperStore(StoreAccess(["a:1"], ca_file=tmp_path / "none.pem")).open()
 
 

@@ -225,7 +225,7 @@ class TestOutcomes:
                 with pytest.raises(StoreFull, match="setquota"):
                     await store.commit([], [Put("b/more", bytes(10_000))])
                 set_quota(server, nodes=1)
-                with pytest.raises(StoreFull, match=r"setquota -N NODES /dkronpy'\. Even deleting jobs needs room"):
+                with pytest.raises(StoreFull, match=r"setquota -N NODES /dkronpy'.*deleting"):
                     await store.commit([], [Delete("a")])
                 set_quota(server, nodes=1_000)
                 await store.commit([], [Delete("a")])

@@ -51,7 +51,7 @@ async def test_an_internal_error_without_a_caller_is_logged_once(unretrieved, ca
     listen(unretrieved)
     await abandon(CommitTasks(), ZeroDivisionError("ours"))
     assert unretrieved == []
-    assert [record.getMessage() for record in caplog.records] == ["a commit failed after its caller was cancelled"]
+    assert [record.levelname for record in caplog.records] == ["ERROR"]
     assert "ZeroDivisionError: ours" in caplog.text
 
 

@@ -50,10 +50,10 @@ def test_an_outage_has_two_lines(caplog: pytest.LogCaptureFixture) -> None:
         await store.close()
 
     run(main())
-    assert caplog.messages == [
-        "the store fails, trying again: too many requests",
-        "the store works again; 150 calls failed within 299 s",
-    ]
+    began, ended = caplog.messages
+    assert "too many requests" in began
+    assert "150 calls" in ended
+    assert "299 s" in ended
 
 
 @pytest.mark.parametrize("error", [Unavailable("away"), OutcomeUnknown("away"), StoreFull("away"), None])

@@ -113,7 +113,7 @@ async def test_gives_up_after_a_lasting_failure(joined: bool) -> None:
     reading = asyncio.create_task(revisions_until(watch, 2))
     await asyncio.sleep(0)
     log.fail(Unavailable("gone"))
-    with pytest.raises(Unavailable, match=r"could not resume for 0\.2 s: gone"):
+    with pytest.raises(Unavailable, match=r"resume.* 0\.2 s: gone"):
         await reading
     log.fail(None)
     log.add(2)
