@@ -1,1 +1,1 @@
-"""The history: finished executions and their output. `contract` defines what every kind of history does."""
+"""The history: the database of finished executions and their output. `contract` defines its interface."""

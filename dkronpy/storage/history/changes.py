@@ -1,7 +1,8 @@
-"""The changes of a history in a database, as values. Each is made in one transaction.
+"""Represents each write to a history in a database as a value. Each change is applied in one transaction.
 
-A change does the same to every database with the same contents: it asks no clock and no settings. So servers with their
-own copies of the history send each other these values, and their tags and fields are a format."""
+A change has the same effect on every database with the same contents, because it reads no clock and no settings. So
+servers that each keep a copy of the history replicate it by sending these values. Their tags and fields must not
+change."""
 
 from __future__ import annotations
 
@@ -12,19 +13,19 @@ import msgspec
 from dkronpy.core.model.auth.activity import AuditEntry
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import replace_output, store_chunks
 from dkronpy.storage.history.recording import (
     merge_neighbours,
     remove_executions,
-    remove_figures,
     write_executions,
-    write_figures,
 )
 from dkronpy.storage.history.tables import Key, Tables
 
 
 class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
-    """`History.write`. `limits` says how many bytes to keep of the outputs of each job that has chunks."""
+    """Implements `History.write`. `limits` has, for each job with chunks, the number of bytes to keep of each
+    output."""
 
     executions: Sequence[Execution]
     chunks: Sequence[OutputChunk]
@@ -36,7 +37,7 @@ class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
 
 
 class ReplaceOutput(msgspec.Struct, frozen=True, tag="replace_output"):
-    """`History.replace_output`."""
+    """Implements `History.replace_output`."""
 
     key: Key
     text: bytes
@@ -47,7 +48,7 @@ class ReplaceOutput(msgspec.Struct, frozen=True, tag="replace_output"):
 
 
 class RewriteFires(msgspec.Struct, frozen=True, tag="rewrite"):
-    """A part of `History.rewrite`."""
+    """Implements one batch of `History.rewrite`."""
 
     job: str
     records: Sequence[tuple[Key, Execution | None]]
@@ -61,7 +62,7 @@ class DeleteRuns(msgspec.Struct, frozen=True, tag="delete"):
     """Deletes up to `limit` of the executions that `History.delete` describes. Its result is their number."""
 
     job: str
-    until: int
+    until: TimeNs
     limit: int
 
     async def apply(self, tables: Tables) -> int:
@@ -82,7 +83,7 @@ class RemoveRuns(msgspec.Struct, frozen=True, tag="remove"):
 
 
 class MergeFires(msgspec.Struct, frozen=True, tag="merge"):
-    """Merges the skipped or missed fires of these groups, oldest first, with their neighbours."""
+    """Merges the records of skipped or missed fires with their neighbours. `groups` are their run ids, oldest first."""
 
     job: str
     groups: Sequence[int]
@@ -94,26 +95,32 @@ class MergeFires(msgspec.Struct, frozen=True, tag="merge"):
 
 
 class WriteFigures(msgspec.Struct, frozen=True, tag="figures"):
-    """`History.write_figures`."""
+    """Implements `History.write_statistics`. The field `figures` holds the jobs' statistics."""
 
     figures: Sequence[JobFigures]
 
     async def apply(self, tables: Tables) -> None:
-        await write_figures(tables, self.figures)
+        stored = {
+            record.job: record.figures.age for record in await tables.figures_of([new.job for new in self.figures])
+        }
+        newer = [new for new in self.figures if new.job not in stored or stored[new.job] < new.figures.age]
+        if newer:
+            await tables.put_figures(newer)
 
 
 class DeleteFigures(msgspec.Struct, frozen=True, tag="delete_figures"):
-    """Deletes the job's figures if their origin is before a time (ns)."""
+    """Deletes a job's statistics if their counting started before the time `before`."""
 
     job: str
-    before: int
+    before: TimeNs
 
     async def apply(self, tables: Tables) -> None:
-        await remove_figures(tables, self.job, self.before)
+        if any(record.figures.origin < self.before for record in await tables.figures_of([self.job])):
+            await tables.remove_figures(self.job)
 
 
 class WriteActs(msgspec.Struct, frozen=True, tag="acts"):
-    """`AuditLog.write`."""
+    """Implements `AuditLog.write`. The field `acts` holds the audit events by id."""
 
     acts: dict[str, AuditEntry]
 
@@ -122,7 +129,7 @@ class WriteActs(msgspec.Struct, frozen=True, tag="acts"):
 
 
 class PruneActs(msgspec.Struct, frozen=True, tag="prune_acts"):
-    """`AuditLog.prune`."""
+    """Implements `AuditLog.prune`."""
 
     before: str
 
@@ -143,4 +150,4 @@ HistoryChange = (
     | PruneActs
 )
 MakeChange = Callable[[HistoryChange], Awaitable[int | None]]
-"""Makes a change, and returns its result once it is durable."""
+"""A function that applies a change, and returns its result once the change is durable."""

@@ -1,4 +1,8 @@
-"""The contract of a history."""
+"""Defines `History`, the interface of the database of finished executions, their output and the audit log.
+
+An execution is one attempt of a job's run on one node. Its `group` identifies the run, and is a time in nanoseconds,
+usually the time at which the run was due. A fire is a time at which a job is due. A fire that was skipped or missed is
+also recorded as an execution."""
 
 from __future__ import annotations
 
@@ -13,17 +17,20 @@ from typing import Annotated, Final
 import msgspec
 
 from dkronpy.core.model.auth.activity import AuditEntry
+from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.retention import NO_LIMIT
 from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
 
-# ---- The audit log in a history. It receives copies of those in the store, which are then pruned there.
+# ---- The audit log. Its events are first written to the key-value store, then copied here and pruned there.
 
 
 class AuditQuery(msgspec.Struct, frozen=True):
-    """Selects acts for which every condition holds; an empty one means any. Ids begin with the time (20 digits, ns):
-    `since` is the first one, and `before` follows the last one."""
+    """Selects the audit events for which every condition holds. An empty condition matches all events. `since`
+    (inclusive) and `before` (exclusive) limit the events' ids, which begin with the time in nanoseconds as 20
+    digits."""
 
     by: str = ""
     action: str = ""
@@ -34,35 +41,34 @@ class AuditQuery(msgspec.Struct, frozen=True):
     since: str = ""
     before: str = ""
 
-    def matches(self, id: str, act: AuditEntry) -> bool:
+    def matches(self, id: str, event: AuditEntry) -> bool:
         return (
-            self.by in ("", act.by)
-            and self.action in ("", act.action)
-            and self.kind in ("", act.kind)
-            and (not self.names or act.name in self.names)
-            and self.origin in ("", act.origin)
-            and self.allowed in (None, act.allowed)
+            self.by in ("", event.by)
+            and self.action in ("", event.action)
+            and self.kind in ("", event.kind)
+            and (not self.names or event.name in self.names)
+            and self.origin in ("", event.origin)
+            and self.allowed in (None, event.allowed)
             and self.since <= id
             and (not self.before or id < self.before)
         )
 
 
 Found = tuple[str, AuditEntry]
-"""An act with its id."""
 
 
 class AuditLog(ABC):
     @abstractmethod
     async def write(self, acts: Mapping[str, AuditEntry]) -> None:
-        """Store some hundred acts durably, by id. They replace those with the same ids. Raises HistoryError."""
+        """Store up to a few hundred events durably, replacing events with the same ids. Raises HistoryError."""
 
     @abstractmethod
     async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
-        """Return the newest acts that match, in that order. Raises HistoryError."""
+        """Return the newest `limit` events that match, newest first. Raises HistoryError."""
 
     @abstractmethod
     async def prune(self, before: str) -> None:
-        """Delete acts with ids before this one, some thousand at most. Raises HistoryError."""
+        """Delete events with ids below `before`. One call may stop after a few thousand. Raises HistoryError."""
 
 
 # ---- Cursors: opaque texts that hold the position of the last execution listed.
@@ -127,30 +133,35 @@ class HistoryDamaged(HistoryError):
 
 
 class HistoryRejected(HistoryError):
-    """The history can never hold this, for example because it is too large. Trying again does not help."""
+    """The history can never store this write, for example because it is too large. Trying again does not help."""
 
 
 class Query(msgspec.Struct, frozen=True):
-    """Selects executions for which every condition holds; None means any. They are ordered by group and attempt, newest
-    first, then by node and job.
+    """Selects the executions for which every condition holds. None matches all. The results are ordered by group and
+    attempt, newest first, then by node and job.
 
-    `jobs` are names of which the job has one. `since` and `until` limit `group` (ns, inclusive)."""
+    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`."""
 
     job: str | None = None
     group: int | None = None
     states: frozenset[State] | None = None
     node: str | None = None
-    since: int | None = None
-    until: int | None = None
+    since: TimeNs | None = None
+    until: TimeNs | None = None
     jobs: frozenset[str] | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Slice:
-    """Executions in the query's order. `cursor` continues after the last one; None if there are no more."""
+    """A page of executions in the query's order. `cursor` leads to the next page, and is None on the last page."""
 
     executions: tuple[Execution, ...]
     cursor: str | None
+
+    @classmethod
+    def of_first(cls, executions: Sequence[Execution], limit: int) -> Slice:
+        """Return a page of the first `limit` executions. A further execution shows that there is a next page."""
+        return cls(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if len(executions) > limit else None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,10 +185,10 @@ class DayCount:
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """What the history keeps of each job:
+    """The retention policy. For each job, the history keeps:
 
     - the newest `count` runs, and as many skipped or missed fires;
-    - nothing that finished more than `age` ns ago;
+    - nothing that finished more than `age` ago;
     - the newest runs whose stored output is at most `size` bytes in total, but always the newest run.
 
     `output` is how many bytes are kept of each output, from its end (see `OutputLimit`).
@@ -189,46 +200,43 @@ class Retention:
     {group, last, count, reason}."""
 
     count: int = 1000
-    age: int | None = None
+    age: DurationNs | None = None
     size: int | None = None
     failed_count: int | None = None
-    failed_age: int | None = None
+    failed_age: DurationNs | None = None
     output: int = 256_000
 
 
 OutputLimit = Callable[[str], int]
-"""Returns how many bytes to keep of each output of a job, from its end. Every server asks it again for each read and
-write, because jobs change. May be called in any thread."""
+"""A function that returns how many bytes to keep from the end of each output of a job. It is called for each read and
+write, because jobs change, and it may be called in any thread."""
 
 
 def everything(job: str) -> int:
-    """An `OutputLimit` that keeps whole outputs."""
-    del job
+    """Implement an `OutputLimit` that keeps whole outputs."""
     return NO_LIMIT
 
 
 LOOKED_AT: Final = 500
-"""The number of executions to read at a time when each one is examined."""
+"""The number of executions to read at a time when no index helps and each execution must be examined."""
 NONE_OWN: Final[Mapping[str, Retention]] = MappingProxyType({})
-"""For callers without jobs that set their own retention."""
 
 
 class History(ABC):
     """A history. Safe for concurrent use by the tasks of one event loop."""
 
     figures_delay = 30.0
-    """Seconds after the end of a run within which the leader writes its job's figures."""
+    """The leader writes a job's statistics at most this long after one of its runs has ended."""
 
     max_runs: int | None = None
     max_output: int | None = None
-    """The most runs of a job, and the most bytes of an output, that this kind of history keeps, whatever the retention;
-    None: no limit."""
+    """This backend's own limits for the runs of a job and the bytes of an output, whatever the retention policy."""
 
     acts: AuditLog | None = None
-    """The audit log; None if this kind of history leaves all of them in the store."""
+    """The audit log, or None if this backend leaves all audit events in the key-value store."""
 
     own_index = False
-    """Whether each server has its own index for searches by text. Otherwise the leader keeps the only one."""
+    """Whether each server maintains its own text search index. Otherwise the leader maintains the only index."""
 
     @abstractmethod
     def output_limit(self, job: str) -> int:
@@ -242,26 +250,26 @@ class History(ABC):
     async def close(self) -> None: ...
 
     async def catch_up(self) -> None:
-        """Wait until reads show every write that has returned on any server. Only a history of which each server has a
-        copy can be behind. Raises HistoryError."""
+        """Wait until reads see every write that has returned on any server. Only a history that is replicated to each
+        server can lag. Raises HistoryError."""
         return
 
-    def listen(self, grew: Callable[[tuple[str, int, int, str]], None]) -> None:
-        """Call `grew` with the key of each execution whose record or output another server writes, if this kind of
-        history notices that."""
+    def listen(self, grew: Callable[[Key], None]) -> None:
+        """Register a callback for the key of each execution whose record or output another server writes. Backends that
+        don't notice such writes never call it."""
         del grew
 
     @abstractmethod
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Store both durably, in one step.
+        """Store executions and output chunks durably, in one step.
 
         An execution replaces the record with its key. But a record that is not final never replaces a final one, and
         `lost` never replaces a known result. Chunks may repeat stored bytes. Only the last `output_limit` bytes of an
         output are kept. Raises HistoryError."""
 
     async def write_output(self, chunk: OutputChunk) -> None:
-        """Store a chunk of an output that the leader does not write. Any server may do that often without slowing down
-        the leader's writes. Raises HistoryError."""
+        """Store an output chunk that doesn't pass through the leader. Any server may call this often without slowing
+        down the leader's writes. Raises HistoryError."""
         await self.write([], [chunk])
 
     @abstractmethod
@@ -276,14 +284,14 @@ class History(ABC):
         """Return the first `limit` matching executions after `cursor`. Raises ValueError for an invalid cursor."""
 
     async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
-        """Examine as many of the next executions as is quick. Return those whose stored output contains `text`, and
-        perhaps others. The cursor continues after the last one examined. Raises ValueError for an invalid cursor."""
-        del text
+        """Scan as many of the next executions as can be done quickly, and return the candidates whose output may
+        contain `text`. The cursor continues after the last scanned execution. Raises ValueError for an invalid
+        cursor."""
         return await self.query(query, limit=LOOKED_AT, cursor=cursor)
 
     async def index(self) -> bool:
-        """Index some hundred outputs for searches by text, where this kind of history has such an index. Return whether
-        more remain. What is not indexed yet is found, too, but more slowly."""
+        """Add a few hundred outputs to the text search index, if this backend has one. Return whether more remain.
+        Searches also find outputs that are not indexed yet, but more slowly."""
         return False
 
     @abstractmethod
@@ -297,56 +305,53 @@ class History(ABC):
         """Return up to `limit` bytes from `offset` on. A negative offset counts from the end."""
 
     @abstractmethod
-    async def outputs(
-        self, keys: Collection[tuple[str, int, int, str]], *, tail: int
-    ) -> dict[tuple[str, int, int, str], StoredOutput]:
-        """Return the last `tail` bytes of each execution's output. The keys are (job, group, attempt, node)."""
+    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
+        """Return the last `tail` bytes of each execution's output."""
 
     @abstractmethod
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        """Replace an output of `size` bytes by `text`, which then follows the end of the output, as if all bytes before
-        it had been dropped. Output that arrives later, or again, is ignored.
+        """Replace an output of `size` bytes by `text`. The text appears at the offset `size`, as if all earlier bytes
+        had been dropped. Output that arrives later, or again, is ignored.
 
-        Does nothing if the stored output is empty, has another size or has been replaced before. Retention still counts
-        the original size."""
+        Do nothing if the stored output is empty, has another size or was replaced before. Retention still counts the
+        original size."""
 
     @abstractmethod
     async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
-        """Return the counts of the last `days` UTC days up to `today` (YYYY-MM-DD), oldest first, with zeros. Deleting
-        executions does not change them.
-
-        With `jobs`, only their executions are counted, and only those that the history still has."""
-
-    @abstractmethod
-    async def delete(self, job: str, *, until: int) -> int:
-        """Delete the job's executions with group <= `until` (ns) and their output, and its figures if their origin is
-        before `until`. Return the number of executions.
-
-        Skipped executions that ended before `until` are deleted too: a cancelled request for a later time has a group
-        in the future."""
+        """Return the counts of each of the last `days` UTC days up to `today` (YYYY-MM-DD), oldest first. Deleting
+        executions does not change the counts. With `jobs`, count only the executions of these jobs that the history
+        still has."""
 
     @abstractmethod
-    async def rewrite(self, job: str, records: Mapping[tuple[str, int, int, str], Execution | None]) -> None:
-        """Replace records of the job's skipped or missed fires, whatever they contain, or delete them with their output
-        (None). Keys without a record are ignored."""
+    async def delete(self, job: str, *, until: TimeNs) -> int:
+        """Delete the job's executions with group <= `until` and their output. Also delete its statistics if their
+        counting started before `until`. Return the number of deleted executions.
+
+        Skipped executions that ended before `until` are deleted too, because a cancelled request for a later time has a
+        group in the future."""
+
+    @abstractmethod
+    async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
+        """Overwrite records of the job's skipped or missed fires, without the checks of `write`. None deletes a record
+        with its output. Keys that have no record are ignored."""
 
     @abstractmethod
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: int, batch: int = 1000
+        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
     ) -> bool:
-        """Delete one small batch of what is no longer kept. `own` has the retention of jobs that set their own;
-        `retention` is for all others. Return whether more may remain."""
+        """Delete one small batch of executions that are no longer kept, and return whether more may remain. `overrides`
+        has the policies of jobs that set their own, and `retention` applies to all other jobs."""
 
     @abstractmethod
     async def write_figures(self, figures: Sequence[JobFigures]) -> None:
-        """Store the figures of some hundred jobs durably. Figures whose (origin, changes) is not greater than that of
-        the stored ones are ignored. Raises HistoryError."""
+        """Store the statistics of up to a few hundred jobs durably. Statistics that are not newer than the stored
+        statistics are ignored. Raises HistoryError."""
 
     @abstractmethod
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
-        """Return the figures of these jobs, where they exist."""
+        """Return the stored statistics of these jobs, by job name."""
 
     @abstractmethod
     async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
-        """Return the first `limit` figures of jobs whose names come after `after`, ordered by the names' bytes. Fewer
-        than `limit` means that there are no more."""
+        """Return the statistics of the first `limit` jobs whose names follow `after` in byte order. A shorter result
+        means that there are no more."""

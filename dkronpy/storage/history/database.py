@@ -1,4 +1,4 @@
-"""A history in a database."""
+"""Implements `History` for all databases on top of the `Tables` interface, and provides the queue for writes."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from abc import abstractmethod
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import (
     DeleteFigures,
     DeleteRuns,
@@ -36,12 +36,11 @@ from dkronpy.storage.history.contract import (
     Slice,
     StoredOutput,
     decode_cursor,
-    encode_cursor,
     encode_position,
 )
 from dkronpy.storage.history.output import MOST, read_output, read_tails
 from dkronpy.storage.history.pruning import Pruner
-from dkronpy.storage.history.rules import counted, newest_first, span_of
+from dkronpy.storage.history.rules import counted, newest_first, recent_dates, span_of
 from dkronpy.storage.history.tables import Indexed, T
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import uncancelled
@@ -55,14 +54,14 @@ if TYPE_CHECKING:
     from dkronpy.storage.history.pruning import Perform
     from dkronpy.storage.history.tables import Key, Tables, Work
 
-# ---- Runs the writes to a history one after another, and combines those that are waiting.
+# ---- Runs the writes to a history one after another, and combines waiting writes.
 
 AT_ONCE = 200
-"""The approximate number of executions and chunks in one combined write."""
+"""A combined write accepts no further requests once it has this many executions and chunks."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Request:
+class _QueuedWrite:
     """A write or other work, and the future that its caller awaits."""
 
     future: asyncio.Future[Any]
@@ -72,49 +71,45 @@ class _Request:
 
 
 class Turns:
-    """Calls `record` for combined writes. Accepted work is done even if its caller is cancelled."""
+    """Runs writes one after another. Waiting writes of executions are combined into one call of `record`. Accepted work
+    is done even if its caller is cancelled."""
 
     def __init__(self, record: Callable[[Sequence[Execution], Sequence[OutputChunk]], Awaitable[None]]) -> None:
         self._record = record
-        self._waiting: deque[_Request] = deque()
+        self._waiting: deque[_QueuedWrite] = deque()
         self._wake = asyncio.Event()
-        self._working: asyncio.Task[None] | None = None
-
-    @property
-    def open(self) -> bool:
-        return self._working is not None
+        self._worker: asyncio.Task[None] | None = None
 
     def check_open(self) -> None:
-        """Raises HistoryError."""
-        if self._working is None:
+        if self._worker is None:
             raise HistoryError("the history is not open")
 
     def start(self) -> None:
-        self._working = asyncio.create_task(self._work())
+        self._worker = asyncio.create_task(self._drain_queue())
 
     async def stop(self) -> None:
         """Finish the accepted work."""
-        working, self._working = self._working, None
+        worker, self._worker = self._worker, None
         self._wake.set()
-        if working is not None:
-            await working
+        if worker is not None:
+            await worker
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Record these, perhaps together with others. Raises what `record` raises."""
+        """Record executions and chunks, perhaps together with other writes. Raises what `record` raises."""
         await self._submit(executions=executions, chunks=chunks)
 
     async def do(self, work: Callable[[], Awaitable[T]]) -> T:
         """Do `work` after everything accepted earlier, and return its result."""
         return await self._submit(work=work)
 
-    async def _submit(self, **what: Any) -> Any:
+    async def _submit(self, **fields: Any) -> Any:
         self.check_open()
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._waiting.append(_Request(future, **what))
+        self._waiting.append(_QueuedWrite(future, **fields))
         self._wake.set()
         return await future
 
-    async def _work(self) -> None:
+    async def _drain_queue(self) -> None:
         """Do waiting work in order, until `stop`."""
         while True:
             await self._wake.wait()
@@ -125,11 +120,11 @@ class Turns:
                 while batch[0].work is None and self._waiting and self._waiting[0].work is None and size < AT_ONCE:
                     batch.append(self._waiting.popleft())
                     size += len(batch[-1].executions) + len(batch[-1].chunks)
-                await self._serve(batch)
-            if self._working is None:
+                await self._run_batch(batch)
+            if self._worker is None:
                 return
 
-    async def _serve(self, batch: Sequence[_Request]) -> None:
+    async def _run_batch(self, batch: Sequence[_QueuedWrite]) -> None:
         """Do a batch of requests together, and pass on the result or the error."""
         result: Any = None
         try:
@@ -142,8 +137,8 @@ class Turns:
         except Exception as error:  # noqa: BLE001 -- raised in the callers
             callers_retry = isinstance(error, HistoryError) and not isinstance(error, HistoryRejected)
             if len(batch) > 1 and not callers_retry:
-                for request in batch:  # an invalid one must not fail the others
-                    await self._serve([request])
+                for request in batch:  # one invalid request must not fail the other requests
+                    await self._run_batch([request])
                 return
             for request in batch:
                 if not request.future.done():
@@ -154,11 +149,8 @@ class Turns:
                     request.future.set_result(result)
 
 
-# ---- The audit log in a database.
-
-
 class DatabaseAuditLog(AuditLog):
-    """Uses the table in a transaction. `read` and `change` are those of the history."""
+    """The audit log in a database. `read` and `change` run its work in the transactions of the history."""
 
     def __init__(self, read: Perform, change: MakeChange) -> None:
         self._read = read
@@ -176,8 +168,8 @@ class DatabaseAuditLog(AuditLog):
 
 # ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
 
-_AT_ONCE = 200
-"""Executions that one transaction deletes. Other writes can run in between."""
+_EXECUTIONS_PER_TRANSACTION = 200
+"""The number of executions that one transaction deletes or rewrites. It is small so that other writes get a turn."""
 
 
 class DatabaseHistory(History):
@@ -200,7 +192,7 @@ class DatabaseHistory(History):
 
     @abstractmethod
     async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        """Call `_record` in a transaction, perhaps together with other writes that wait."""
+        """Call `_record` in a transaction, perhaps together with other waiting writes."""
 
     async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._runs(executions, chunks).apply(tables)
@@ -228,15 +220,14 @@ class DatabaseHistory(History):
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
         after = None if cursor is None else decode_cursor(cursor)
-        # One more than requested shows whether there is a next page.
+        # One extra execution shows whether there is a next page.
         executions = await self._read(lambda tables: tables.page(query, after, limit + 1))
-        more = len(executions) > limit
-        return Slice(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if more else None)
+        return Slice.of_first(executions, limit)
 
     async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
         after = None if cursor is None else decode_cursor(cursor)
-        suspects, last = await self._read(lambda tables: tables.suspects(query, text, after))
-        return Slice(tuple(suspects), None if last is None else encode_position(last))
+        candidates, last = await self._read(lambda tables: tables.suspects(query, text, after))
+        return Slice(tuple(candidates), None if last is None else encode_position(last))
 
     async def index(self) -> bool:
         self._indexing, more = await self._write(lambda tables, done=self._indexing: tables.index(done))
@@ -259,34 +250,34 @@ class DatabaseHistory(History):
         await self._change(ReplaceOutput((job, group, attempt, node), text, size))
 
     async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
-        last = date.fromisoformat(today)
-        dates = [(last - timedelta(back)).isoformat() for back in reversed(range(days))]
+        dates = recent_dates(days, today)
         if not dates:
             return []
         if jobs is not None:
-            return counted(dates, await self._read(lambda tables: tables.ends(jobs, *span_of(dates))) if jobs else ())
+            ends = await self._read(lambda tables: tables.ends(jobs, *span_of(dates))) if jobs else ()
+            return counted(dates, ends)
         counts = {count.date: count for count in await self._read(lambda tables: tables.days(dates[0], dates[-1]))}
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
-    async def delete(self, job: str, *, until: int) -> int:
+    async def delete(self, job: str, *, until: TimeNs) -> int:
         await self._change(DeleteFigures(job, until))
         deleted = 0
-        while batch := await self._change(DeleteRuns(job, until, _AT_ONCE)):
+        while batch := await self._change(DeleteRuns(job, until, _EXECUTIONS_PER_TRANSACTION)):
             deleted += batch
         return deleted
 
     async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
         pairs = list(records.items())
-        for start in range(0, len(pairs), _AT_ONCE):
-            await self._change(RewriteFires(job, pairs[start : start + _AT_ONCE]))
+        for start in range(0, len(pairs), _EXECUTIONS_PER_TRANSACTION):
+            await self._change(RewriteFires(job, pairs[start : start + _EXECUTIONS_PER_TRANSACTION]))
         self._pruner.note([job])
 
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: int, batch: int = 1000
+        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
     ) -> bool:
         more = True
         while more and batch > 0:
-            part = min(batch, _AT_ONCE)
+            part = min(batch, _EXECUTIONS_PER_TRANSACTION)
             more = await self._pruner.prune(retention, own, now, part)
             batch -= part
         return more
@@ -296,8 +287,8 @@ class DatabaseHistory(History):
             await self._change(WriteFigures(figures))
 
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
-        figures = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
-        return {of.job: of for of in figures}
+        records = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
+        return {record.job: record for record in records}
 
     async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
         return await self._read(lambda tables: tables.figures_after(after, limit))

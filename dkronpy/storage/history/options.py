@@ -1,5 +1,4 @@
-"""The options of a history, as the settings give them. The `history.py` of every kind of history has a function
-`create` that takes them."""
+"""The settings for opening a history. The `history.py` of each backend has a function `create` that takes them."""
 
 from __future__ import annotations
 
@@ -15,31 +14,30 @@ if TYPE_CHECKING:
     from dkronpy.storage.store.contract import Store
 
 Password = Callable[[], str | None]
-"""Returns the password for a new connection; None if it is in the URL or not needed. Raises HistoryError."""
+"""A function that returns the password for a new connection, or None to use the URL as it is. Raises HistoryError."""
 
 
 def in_url() -> None:
-    """A `Password` that is in the URL, if there is one."""
+    """Implement a `PasswordSource` that leaves the password to the URL."""
 
 
 @dataclass(frozen=True, slots=True)
 class HistoryOptions:
-    """`url` is `sqlite:PATH`, the address of a database, or `store` for a history inside `store`. That is only written
-    if the store has the key `landmark`, unless that is empty: a store without it has lost its content.
-
-    `output_limit` and the password apply to databases. `password_file` is read for each connection, because passwords
-    change."""
+    """`url` is `sqlite:PATH`, the address of a database, or the word `store` for a history inside the key-value store.
+    `output_limit` and the password only apply to databases."""
 
     url: str
     store: Store
     keyspace: str
     landmark: str = ""
+    """A key that the key-value store always has, unless it has lost its contents. Without this key, the history refuses
+    to start anew in that store. An empty string turns the check off."""
     output_limit: OutputLimit = everything
     password: str = field(default="", repr=False)
     password_file: Path | None = None
 
     def current_password(self) -> str | None:
-        """A `Password`."""
+        """Implement `PasswordSource`. The file is read for each connection, because passwords are rotated."""
         if self.password_file is None:
             return self.password or None
         try:

@@ -1,4 +1,5 @@
-"""Stored output."""
+"""Stores and reads the output of executions for all history backends. Output arrives in chunks that may repeat, overlap
+or leave gaps. Only the last `limit` bytes of an output are kept."""
 
 from __future__ import annotations
 
@@ -7,94 +8,75 @@ from typing import Final
 
 from dkronpy.core.model.runs.execution import OutputChunk
 from dkronpy.storage.history.contract import OutputLimit, StoredOutput
-from dkronpy.storage.history.tables import Extent, Key, Piece, Tables
+from dkronpy.storage.history.tables import Key, Piece, Tables
 
-# ---- Stored output as one value: its stretches without gaps, of which the last bytes are kept.
+# ---- An output as a single value, as the key-value store keeps it.
 
 Stretches = Sequence[tuple[int, bytes]]
-"""(start, bytes), in order. They neither overlap nor touch."""
+"""The contiguous parts of an output as (offset, bytes), in order. They neither overlap nor touch."""
 
 REPLACED: Final = 1 << 50
 """The text that replaces an output is stored this many bytes after the output's end. All other bytes are then so far
 from the end that every write drops them."""
 MOST: Final = REPLACED // 2
-"""The highest limit for an output. No output reaches it, and bytes that were replaced exceed it."""
+"""The highest output limit. No real output reaches it, but replaced bytes are further from the end than this."""
 
 
 def shift_of(size: int) -> int:
-    """Return how far the stored places of an output are from its real ones, given the end of what is stored."""
+    """Return how far an output's stored offsets are shifted by a replacement. `size` is the end of the stored bytes."""
     return REPLACED if size > REPLACED else 0
 
 
 def at_real_place(output: StoredOutput) -> StoredOutput:
-    """Return what was read with its real places."""
+    """Return an output with the offsets that readers expect, without the shift of a replacement."""
     shift = shift_of(output.size)
     return StoredOutput(max(output.start - shift, 0), output.data, output.size - shift) if shift else output
 
 
-def size_of(stretches: Stretches) -> int:
-    """Return the end of the last stretch."""
-    return stretches[-1][0] + len(stretches[-1][1]) if stretches else 0
+def size_of(segments: Stretches) -> int:
+    """Return the offset at which the last segment ends."""
+    return segments[-1][0] + len(segments[-1][1]) if segments else 0
 
 
-def with_chunk(stretches: Stretches, offset: int, data: bytes, limit: int) -> Stretches:
-    """Return `stretches` with `data` added, cut to the last `limit` bytes. Bytes already stored stay as they are."""
+def with_chunk(segments: Stretches, offset: int, data: bytes, limit: int) -> Stretches:
+    """Return `segments` with `data` added, cut to the last `limit` bytes. Bytes that are already stored don't
+    change."""
     if not data:
-        return stretches
-    if not stretches and len(data) <= limit:
+        return segments
+    if not segments and len(data) <= limit:
         return [(offset, data)]
-    joined: list[tuple[int, bytes]] = []
-    for start, piece in sorted([*stretches, *_missing(stretches, offset, data)]):
-        if joined and joined[-1][0] + len(joined[-1][1]) == start:
-            joined[-1] = (joined[-1][0], joined[-1][1] + piece)
-        else:
-            joined.append((start, piece))
-    kept_from = size_of(joined) - limit
-    kept = [(max(start, kept_from), piece[max(kept_from - start, 0) :]) for start, piece in joined]
-    return [(start, piece) for start, piece in kept if piece]
+    gaps = _find_gaps([(start, len(piece)) for start, piece in segments], offset, offset + len(data))
+    pieces = sorted([*segments, *((begin, data[begin - offset : end - offset]) for begin, end in gaps)])
+    size = size_of(pieces)
+    return joined(pieces, size - limit, size)
 
 
-def read(stretches: Stretches, offset: int, length: int, limit: int) -> StoredOutput:
-    """Return at most `length` bytes without a gap, from `offset` on (counted from the end when negative), among the
-    last `limit`."""
-    size = size_of(stretches)
-    begin = min(max(offset + (size if offset < 0 else shift_of(size)), size - limit, 0), size)
+def read(segments: Stretches, offset: int, length: int, limit: int) -> StoredOutput:
+    """Return up to `length` contiguous bytes from `offset` on, within the last `limit` bytes. A negative offset counts
+    from the end."""
+    size = size_of(segments)
+    begin = _resolve_offset(offset, size, limit)
     if length > 0:
-        for start, piece in stretches:
+        for start, piece in segments:
             if start + len(piece) > begin:
-                place = max(start, begin)
-                return at_real_place(StoredOutput(place, piece[place - start :][:length], size))
+                position = max(start, begin)
+                return at_real_place(StoredOutput(position, piece[position - start :][:length], size))
     return at_real_place(StoredOutput(begin, b"", size))
 
 
-def last_of(stretches: Stretches, length: int, limit: int) -> StoredOutput:
+def last_of(segments: Stretches, length: int, limit: int) -> StoredOutput:
     """Return the last `length` bytes, at most `limit`, or fewer if there is a gap among them."""
-    size = size_of(stretches)
-    if not stretches:
+    size = size_of(segments)
+    if not segments:
         return StoredOutput(0, b"", 0)
-    start = max(stretches[-1][0], size - min(length, limit))
-    return at_real_place(StoredOutput(start, stretches[-1][1][start - stretches[-1][0] :], size))
+    start = max(segments[-1][0], size - min(length, limit))
+    return at_real_place(StoredOutput(start, segments[-1][1][start - segments[-1][0] :], size))
 
 
-def _missing(stretches: Stretches, offset: int, data: bytes) -> list[tuple[int, bytes]]:
-    """Return the parts of `data` that no stretch contains."""
-    end = offset + len(data)
-    parts: list[tuple[int, bytes]] = []
-    begin = offset
-    for start, piece in stretches:
-        if start > begin and begin < end:
-            stop = min(start, end)
-            parts.append((begin, data[begin - offset : stop - offset]))
-        begin = max(begin, start + len(piece))
-    if begin < end:
-        parts.append((begin, data[begin - offset :]))
-    return parts
+# ---- An output in a database, where it is stored as rows, called pieces, that do not overlap.
 
-
-# ---- Output of executions in a database: pieces that do not overlap, of which the last `limit` bytes are kept.
-
-_PIECE = 16_384
-"""The last piece grows up to this many bytes. There are few rows, and each chunk rewrites little."""
+_MAX_APPENDED_PIECE_BYTES = 16_384
+"""Chunks are appended to the last piece up to this size. That keeps the rows few, and the rewrite of a row cheap."""
 
 
 async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: OutputLimit) -> None:
@@ -106,7 +88,7 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
         if chunk.data:
             outputs[key] = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, limit(chunk.job))
     # An output that starts here at offset 0 is probably new.
-    first = [(key, *part) for key, stretches in outputs.items() if not stretches[0][0] for part in stretches]
+    first = [(key, *part) for key, segments in outputs.items() if not segments[0][0] for part in segments]
     for key in await tables.begin_outputs(first) if first else ():
         del outputs[key]
     if not outputs:
@@ -114,22 +96,26 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
     last = await tables.last_pieces(outputs)
     new: list[tuple[Key, int, bytes]] = []
     trimmed: dict[Key, int] = {}
-    for key, stretches in outputs.items():
+    for key, segments in outputs.items():
         tail = last.get(key)
-        size = sum(tail) if tail else 0
-        kept_from = max(size, stretches[-1][0] + len(stretches[-1][1])) - limit(key[0])
-        for offset, data in stretches:
-            start, fresh = (kept_from, data[kept_from - offset :]) if offset < kept_from else (offset, data)
-            if not fresh:
+        size = tail.end if tail else 0
+        kept_from = max(size, size_of(segments)) - limit(key[0])
+        for offset, data in segments:
+            start = max(offset, kept_from)
+            kept_data = data[start - offset :]
+            if not kept_data:
                 continue
-            if tail and start == size and tail.length + len(fresh) <= _PIECE:
-                await tables.append(key, tail.start, fresh)
+            if tail and start == size and tail.length + len(kept_data) <= _MAX_APPENDED_PIECE_BYTES:
+                await tables.append(key, tail.start, kept_data)
             elif start >= size:
-                new.append((key, start, fresh))
+                new.append((key, start, kept_data))
             else:
-                end = start + len(fresh)
+                end = start + len(kept_data)
                 stored = await tables.extents(key, start, end)
-                new += [(key, begin, fresh[begin - start : stop - start]) for begin, stop in _gaps(stored, start, end)]
+                new += [
+                    (key, begin, kept_data[begin - start : stop - start])
+                    for begin, stop in _find_gaps(stored, start, end)
+                ]
         if kept_from > 0:
             trimmed[key] = kept_from
     if new:
@@ -141,9 +127,10 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
 async def replace_output(tables: Tables, key: Key, text: bytes, size: int) -> None:
     """Replace an output as `History.replace_output` describes."""
     last = (await tables.last_pieces([key])).get(key)
-    if last is None or sum(last) not in (size, REPLACED + size + len(text)):
+    # The second size means that an earlier call has inserted the text. It may have been interrupted before the trim.
+    if last is None or last.end not in (size, REPLACED + size + len(text)):
         return
-    if sum(last) == size:
+    if last.end == size:
         await tables.insert_pieces([(key, REPLACED + size, text)])
     await tables.trim(key, REPLACED)
 
@@ -151,15 +138,15 @@ async def replace_output(tables: Tables, key: Key, text: bytes, size: int) -> No
 async def read_output(tables: Tables, key: Key, offset: int, length: int, limit: int) -> StoredOutput:
     """Return at most `length` stored bytes without a gap, from `offset` on (counted from the end when negative)."""
     last = (await tables.last_pieces([key])).get(key)
-    size = sum(last) if last else 0
-    begin = _kept(offset + (size if offset < 0 else shift_of(size)), size, limit)
+    size = last.end if last else 0
+    begin = _resolve_offset(offset, size, limit)
     if length <= 0 or begin >= size:
         return at_real_place(StoredOutput(begin, b"", size))
-    stretches = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
-    if not stretches:  # a gap longer than `length`: continue behind it
+    segments = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
+    if not segments:  # a gap longer than `length`: continue behind it
         begin = await tables.next_start(key, begin)
-        stretches = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
-    start, data = stretches[0] if stretches else (begin, b"")
+        segments = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
+    start, data = segments[0] if segments else (begin, b"")
     return at_real_place(StoredOutput(start, data, size))
 
 
@@ -171,17 +158,17 @@ async def read_tails(tables: Tables, lengths: Mapping[Key, int]) -> dict[Key, St
     tails: dict[Key, StoredOutput] = {}
     for key, length in lengths.items():
         size, pieces = stored.get(key, (0, []))
-        stretches = joined(pieces, max(size - length, 0), size)
-        start, data = stretches[-1] if stretches else (size, b"")
+        segments = joined(pieces, max(size - length, 0), size)
+        start, data = segments[-1] if segments else (size, b"")
         tails[key] = at_real_place(StoredOutput(start, data, size))
     return tails
 
 
-def _gaps(stored: Sequence[Extent], begin: int, end: int) -> list[tuple[int, int]]:
-    """Return the parts of [begin, end) that are not stored."""
+def _find_gaps(stored: Sequence[tuple[int, int]], begin: int, end: int) -> list[tuple[int, int]]:
+    """Return the ranges of [begin, end) that are not covered by `stored`, a sorted list of (offset, length)."""
     gaps: list[tuple[int, int]] = []
     for start, length in stored:
-        if start > begin:
+        if begin < min(start, end):
             gaps.append((begin, min(start, end)))
         begin = max(begin, start + length)
     if begin < end:
@@ -189,22 +176,23 @@ def _gaps(stored: Sequence[Extent], begin: int, end: int) -> list[tuple[int, int
     return gaps
 
 
-def _kept(place: int, size: int, limit: int) -> int:
-    """Return the place nearest to `place` within the last `limit` of `size` bytes."""
-    return min(max(place, size - limit, 0), size)
+def _resolve_offset(offset: int, size: int, limit: int) -> int:
+    """Convert a reader's offset into the nearest stored offset within the last `limit` of `size` bytes."""
+    offset += size if offset < 0 else shift_of(size)
+    return min(max(offset, size - limit, 0), size)
 
 
 def joined(pieces: Sequence[Piece], begin: int, end: int) -> list[Piece]:
     """Return the bytes that `pieces` hold of [begin, end), joined where there is no gap."""
-    stretches: list[tuple[int, list[bytes]]] = []
-    reached: int | None = None
+    segments: list[tuple[int, list[bytes]]] = []
+    previous_end: int | None = None
     for first, piece in pieces:
         start, data = max(first, begin), piece[max(begin - first, 0) : max(end - first, 0)]
         if not data:
             continue
-        if start == reached:
-            stretches[-1][1].append(data)
+        if start == previous_end:
+            segments[-1][1].append(data)
         else:
-            stretches.append((start, [data]))
-        reached = start + len(data)
-    return [(start, b"".join(parts)) for start, parts in stretches]
+            segments.append((start, [data]))
+        previous_end = start + len(data)
+    return [(start, b"".join(parts)) for start, parts in segments]

@@ -1,5 +1,5 @@
-"""Deletes executions that the retention no longer keeps from a database, in small batches and without reading every
-job."""
+"""Applies the retention policy to a history in a database. It deletes old executions in small batches, and avoids
+reading every job each time."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Any, Protocol
 
 from dkronpy.core.model.runs.execution import State
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import MakeChange, MergeFires, RemoveRuns
 from dkronpy.storage.history.contract import Retention
 from dkronpy.storage.history.rules import RAN, ages, counts
@@ -17,102 +18,109 @@ from dkronpy.storage.history.tables import Key, T, Tables, Work
 
 
 class Perform(Protocol):
-    """Does work in one transaction and returns its result."""
+    """A function that does work in one transaction and returns its result."""
 
     def __call__(self, work: Work[T], /) -> Awaitable[T]: ...
 
 
 class Pruner:
-    """Checks each job once, then only jobs with new executions and jobs in which an execution has become too old.
-
-    For one task at a time. A job whose check fails is checked again."""
+    """Checks each job once, and after that only jobs that have new executions or an execution that has become too old.
+    A job whose check fails is checked again. Only one task at a time may use the pruner."""
 
     def __init__(self, read: Perform, change: MakeChange) -> None:
         self._read = read
         self._change = change
         self.abreast = 1
-        """How many jobs are checked at the same time, so that their changes can share a slow commit."""
+        """The number of jobs that are checked at the same time, so that their deletions can share a slow commit."""
         self._to_check: dict[str, None] = {}
-        self._due: dict[str, int] = {}
-        self._queue: list[tuple[int, str]] = []
-        """Heap of (time, job). An entry that differs from `_due` is outdated."""
+        self._expires_at: dict[str, TimeNs] = {}
+        self._expiry_heap: list[tuple[TimeNs, str]] = []
+        """A heap of (time, job): when each job's next execution expires. Entries not in `_expires_at` are outdated."""
         self._policy: tuple[Retention, Mapping[str, Retention]] | None = None
-        self._swept: str | None = ""
-        """The last job checked since the policy changed; None after the last one."""
+        self._scan_position: str | None = ""
+        """The last job that the scan of all jobs has reached, or None when it is done. A new policy restarts the
+        scan."""
 
     def note(self, jobs: Iterable[str]) -> None:
-        """Check `jobs` next time: they have new executions."""
+        """Check `jobs` in the next call, because they have new executions."""
         self._to_check.update(dict.fromkeys(jobs))
 
     def check_all(self) -> None:
         """Check every job again: any of them may have changed."""
         self._policy = None
 
-    async def prune(self, retention: Retention, own: Mapping[str, Retention], now: int, batch: int) -> bool:
-        """Do one batch of `History.prune`: delete executions and check jobs, at most `batch` together, for each of
-        those `abreast`."""
-        if self._policy != (retention, own):
-            self._policy = (retention, dict(own))
-            self._swept = ""
-        while self._queue and self._queue[0][0] < now:
-            when, job = heapq.heappop(self._queue)
-            if self._due.get(job) == when:
-                del self._due[job]
+    async def prune(self, retention: Retention, overrides: Mapping[str, Retention], now: TimeNs, batch: int) -> bool:
+        """Do one batch of `History.prune`. Each deleted execution counts against `batch`, and each checked job counts
+        at least once. Jobs that are checked concurrently may each use up the rest of the batch."""
+        if self._policy != (retention, overrides):
+            self._policy = (retention, dict(overrides))
+            self._scan_position = ""
+        while self._expiry_heap and self._expiry_heap[0][0] < now:
+            when, job = heapq.heappop(self._expiry_heap)
+            if self._expires_at.get(job) == when:
+                del self._expires_at[job]
                 self._to_check[job] = None
-        left = batch
-        while left > 0:
-            jobs = await self._next_jobs(min(self.abreast, left))
+        budget = batch
+        while budget > 0:
+            jobs = await self._next_jobs(min(self.abreast, budget))
             if not jobs:
                 return False
-            checks = [self._check(job, own.get(job, retention), now, left) for job in jobs]
-            for taken in await asyncio.gather(*checks, return_exceptions=True):
-                if isinstance(taken, BaseException):
-                    raise taken
-                left -= max(taken, 1)
+            checks = [self._check(job, overrides.get(job, retention), now, budget) for job in jobs]
+            # An error is only raised once all checks have ended, so that no check outlives this call.
+            for pruned in await asyncio.gather(*checks, return_exceptions=True):
+                if isinstance(pruned, BaseException):
+                    raise pruned
+                budget -= max(pruned, 1)
         return True
 
     async def _next_jobs(self, number: int) -> list[str]:
-        """Return the next jobs to check: those with changes, then those that have not been checked yet."""
-        while len(self._to_check) < number and self._swept is not None:
-            self._swept = await self._read(lambda tables, after=self._swept: tables.next_job(after))
-            if self._swept is not None:
-                self._to_check[self._swept] = None
+        """Return the next jobs to check: first jobs with changes, then jobs that the scan has not reached yet."""
+        while len(self._to_check) < number and self._scan_position is not None:
+            self._scan_position = await self._read(lambda tables, after=self._scan_position: tables.next_job(after))
+            if self._scan_position is not None:
+                self._to_check[self._scan_position] = None
         return list(islice(self._to_check, number))
 
-    async def _check(self, job: str, policy: Retention, now: int, batch: int) -> int:
+    async def _check(self, job: str, policy: Retention, now: TimeNs, batch: int) -> int:
+        # The job is removed first, so that a write during the check can add it again.
         del self._to_check[job]
-        taken = batch
+        pruned = batch
         try:
-            taken = await self._prune_job(job, policy, now, batch)
+            pruned = await self._prune_job(job, policy, now, batch)
         finally:
-            if taken >= batch:  # there may be more, or it failed
+            if pruned >= batch:  # there may be more, or it failed
                 self._to_check[job] = None
-        return taken
+        return pruned
 
-    async def _prune_job(self, job: str, policy: Retention, now: int, batch: int) -> int:
+    async def _prune_job(self, job: str, policy: Retention, now: TimeNs, batch: int) -> int:
         """Delete at most `batch` of the job's executions that `policy` does not keep; return their number."""
-        left = batch
+        budget = batch
         for age, states in ages(policy):
             if age is not None:
                 before = now - age
-                left -= await self._delete(lambda t, n, s=states, b=before: t.ended_before(job, s, b, n), left)
-        for count, counted, deleted in counts(policy):
-            group = await self._read(lambda tables, c=counted, n=count: tables.nth_group(job, c, n))
-            left -= await self._delete_until(job, group, deleted, left)
+                budget -= await self._delete(
+                    lambda tables, limit, states=states, before=before: tables.ended_before(job, states, before, limit),
+                    budget,
+                )
+        for count, counted_states, deleted_states in counts(policy):
+            group = await self._read(
+                lambda tables, states=counted_states, count=count: tables.nth_group(job, states, count)
+            )
+            budget -= await self._delete_until(job, group, deleted_states, budget)
         if policy.size is not None:
             size = policy.size
             group = await self._read(lambda tables: tables.over_size(job, size, policy.output))
-            left -= await self._delete_until(job, group, RAN, left)
-        if left > 0:
-            left -= await self._merge(job, policy.count, left)
-        if left > 0:
-            await self._schedule(job, policy)
-        return batch - left
+            budget -= await self._delete_until(job, group, RAN, budget)
+        if budget > 0:
+            budget -= await self._merge(job, policy.count, budget)
+        if budget > 0:
+            await self._schedule_expiry(job, policy)
+        return batch - budget
 
     async def _delete_until(self, job: str, group: int | None, states: Collection[State], limit: int) -> int:
         if group is None:
             return 0
-        return await self._delete(lambda tables, n: tables.oldest(job, states, group, n), limit)
+        return await self._delete(lambda tables, limit: tables.oldest(job, states, group, limit), limit)
 
     async def _delete(self, find: Callable[[Tables, int], Coroutine[Any, Any, list[Key]]], limit: int) -> int:
         """Delete the executions that `find` returns; return their number."""
@@ -124,12 +132,12 @@ class Pruner:
         return len(keys)
 
     async def _merge(self, job: str, count: int, limit: int) -> int:
-        """Keep the newest `count` skipped or missed fires one by one, and merge at most `limit` older ones with their
-        neighbours. Return the number of groups handled."""
+        """Merge the records of skipped or missed fires with their neighbours, except for the newest `count` records.
+        Handle at most `limit` fires, and return their number."""
 
         async def unmerged(tables: Tables) -> list[int]:
-            above = (await tables.merge_limits([job])).get(job, -1)
-            return await tables.unmerged_groups(job, above)
+            merge_limit = (await tables.merge_limits([job])).get(job, -1)
+            return await tables.unmerged_groups(job, merge_limit)
 
         groups = await self._read(unmerged)
         merging = groups[: max(len(groups) - count, 0)][:limit]
@@ -137,15 +145,15 @@ class Pruner:
             await self._change(MergeFires(job, merging))
         return len(merging)
 
-    async def _schedule(self, job: str, policy: Retention) -> None:
-        """Note when the job's next execution becomes too old."""
+    async def _schedule_expiry(self, job: str, policy: Retention) -> None:
+        """Schedule a check for the time at which the job's next execution becomes too old."""
         due: list[int] = []
         for age, states in ages(policy):
             if age is not None:
-                first = await self._read(lambda tables, s=states: tables.first_end(job, s))
+                first = await self._read(lambda tables, states=states: tables.first_end(job, states))
                 if first is not None:
                     due.append(first + age)
-        self._due.pop(job, None)
+        self._expires_at.pop(job, None)
         if due:
-            self._due[job] = min(due)
-            heapq.heappush(self._queue, (min(due), job))
+            self._expires_at[job] = min(due)
+            heapq.heappush(self._expiry_heap, (min(due), job))

@@ -1,11 +1,13 @@
-"""Writes and deletes executions and figures in a database, by the rules that every history follows."""
+"""Writes and deletes executions in a history's database, by the rules in `rules.py`.
+
+A fire (a time at which a job was due) that was skipped or missed has a record too. To save space, old records of that
+kind are merged with their neighbours. A job's merge limit is the newest run id (`group`) up to which that is done."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.model.runs.figures import JobFigures
 from dkronpy.storage.history.rules import covers, keeps, merged, outcome
 from dkronpy.storage.history.tables import DayChange, Key, Tables
 
@@ -14,23 +16,25 @@ async def write_executions(tables: Tables, executions: Sequence[Execution]) -> N
     """Write executions as `History.write` describes."""
     if not executions:
         return
-    idle_jobs = {execution.job for execution in executions if not execution.state.ran}
-    limits = await tables.merge_limits(idle_jobs) if idle_jobs else {}
+    jobs_with_skips = {execution.job for execution in executions if not execution.state.ran}
+    merge_limits = await tables.merge_limits(jobs_with_skips) if jobs_with_skips else {}
     days: list[DayChange] = []
     changed: dict[Key, Execution] = {}
-    if limits:
-        known = await tables.executions({execution.key for execution in executions})
+    if merge_limits:
+        stored = await tables.executions({execution.key for execution in executions})
     else:
-        winners = _winners(executions)
-        added, known = await tables.add(list(winners.values()))
+        # Nothing can need merging, so take the fast path and insert new records without reading first.
+        by_key = _resolve_duplicates(executions)
+        added, stored = await tables.add(list(by_key.values()))
         if added:
-            days = [day for key in added for day in _day_changes(None, winners[key])]
+            days = [day for key in added for day in _day_changes(None, by_key[key])]
             executions = [execution for execution in executions if execution.key not in added]
     for new in executions:
-        old = known.get(new.key)
+        old = stored.get(new.key)
         if old is not None and keeps(old, new):
             continue
-        if not new.state.ran and new.group <= limits.get(new.job, -1):
+        if not new.state.ran and new.group <= merge_limits.get(new.job, -1):
+            # Merging reads the neighbours from the database, so the pending changes must be written first.
             await tables.put(list(changed.values()), days)
             changed.clear()
             days.clear()
@@ -38,23 +42,23 @@ async def write_executions(tables: Tables, executions: Sequence[Execution]) -> N
             if previous is not None and covers(previous, new):
                 continue
             await tables.put([new], _day_changes(old, new))
-            await merge_neighbours(tables, new.job, new.group, limits[new.job])
-            known = await tables.executions({execution.key for execution in executions})
+            await merge_neighbours(tables, new.job, new.group, merge_limits[new.job])
+            stored = await tables.executions({execution.key for execution in executions})
             continue
         days += _day_changes(old, new)
-        changed[new.key] = known[new.key] = new
+        changed[new.key] = stored[new.key] = new
     await tables.put(list(changed.values()), days)
 
 
-def _winners(executions: Sequence[Execution]) -> dict[Key, Execution]:
+def _resolve_duplicates(executions: Sequence[Execution]) -> dict[Key, Execution]:
     """Return the record that remains of each key when all are written in order."""
-    winners: dict[Key, Execution] = {}
+    by_key: dict[Key, Execution] = {}
     for new in executions:
         key = new.key
-        old = winners.get(key)
+        old = by_key.get(key)
         if old is None or not keeps(old, new):
-            winners[key] = new
-    return winners
+            by_key[key] = new
+    return by_key
 
 
 async def remove_executions(tables: Tables, keys: Sequence[Key]) -> None:
@@ -62,46 +66,30 @@ async def remove_executions(tables: Tables, keys: Sequence[Key]) -> None:
     if not keys:
         return
     await tables.remove(keys)
-    limits = await tables.merge_limits({key[0] for key in keys})
+    merge_limits = await tables.merge_limits({key[0] for key in keys})
     for job, group in dict.fromkeys(key[:2] for key in keys):
-        if group <= limits.get(job, -1):
-            await merge_neighbours(tables, job, group, limits[job])
-    if limits:
-        await tables.drop_merge_limits(limits)
+        if group <= merge_limits.get(job, -1):
+            await merge_neighbours(tables, job, group, merge_limits[job])
+    if merge_limits:
+        await tables.drop_merge_limits(merge_limits)
 
 
-async def merge_neighbours(tables: Tables, job: str, group: int, limit: int) -> None:
-    """Merge the records right before, at and right after `group` where they are fires that did not run for the same
-    reason. `limit` is the job's merge limit."""
+async def merge_neighbours(tables: Tables, job: str, group: int, merge_limit: int) -> None:
+    """Merge the records before, at and after `group` if they are fires that did not run for the same reason."""
     older: Execution | None = None
     for newer in await tables.neighbours(job, group):
-        both = merged(older, newer) if older and newer.group <= limit else None
-        if both:
-            await tables.put([both])
+        combined = merged(older, newer) if older and newer.group <= merge_limit else None
+        if combined:
+            await tables.put([combined])
             await tables.remove([newer.key])
-        older = both or newer
+        older = combined or newer
 
 
 def _day_changes(old: Execution | None, new: Execution) -> list[DayChange]:
-    """Return how the counters of days change when `new` replaces `old`."""
+    """Return how the daily counters change when `new` replaces `old`."""
     changes: list[DayChange] = []
     for execution, sign in ((old, -1), (new, 1)):
-        if execution is not None and (counted := outcome(execution)):
-            date, success, failed = counted
+        if execution is not None and (counts := outcome(execution)):
+            date, success, failed = counts
             changes.append((new.key, date, sign * success, sign * failed))
     return changes
-
-
-async def write_figures(tables: Tables, figures: Sequence[JobFigures]) -> None:
-    """Write those figures that are newer than the stored ones."""
-    stored = {of.job: of.figures.age for of in await tables.figures_of([of.job for of in figures])}
-    newer = [of for of in figures if of.job not in stored or stored[of.job] < of.figures.age]
-    if newer:
-        await tables.put_figures(newer)
-
-
-async def remove_figures(tables: Tables, job: str, before: int) -> None:
-    """Delete the job's figures if their origin is before a time (ns)."""
-    for of in await tables.figures_of([job]):
-        if of.figures.origin < before:
-            await tables.remove_figures(job)

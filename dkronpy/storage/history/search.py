@@ -1,6 +1,5 @@
-"""Searches by conditions for which no history has an index.
-
-A search stops after a time limit, and its cursor continues where it stopped. It works alike on every history."""
+"""Searches the history by conditions that no backend has an index for, such as exit codes or text in the output. A
+search scans executions until a time limit, and returns a cursor that continues where it stopped."""
 
 from __future__ import annotations
 
@@ -12,23 +11,21 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.history.contract import LOOKED_AT, History, Query, Slice, StoredOutput, encode_cursor
 from dkronpy.storage.history.rules import deleted
 from dkronpy.storage.history.text import Needle
 
 PATIENCE: Final = 0.6
-"""Seconds after which a search returns what it has found."""
-_BYTES: Final = 4_000_000
-"""The bytes of output to examine at a time."""
-_PIECE: Final = 256_000
-"""Bytes of each output to read first, from its end."""
-_OPEN_SIZE: Final = 20_000
-"""The assumed size (bytes) of the output of an unfinished execution."""
-_NOTHING: Final[Mapping[str, int]] = MappingProxyType({})
+_BATCH_OUTPUT_BYTES: Final = 4_000_000
+_TAIL_BYTES: Final = 256_000
+"""The last bytes of many outputs are read together. Only longer outputs need further reads."""
+_ASSUMED_UNFINISHED_OUTPUT_BYTES: Final = 20_000
+_NO_DELETIONS: Final[Mapping[str, int]] = MappingProxyType({})
 
 
 class Criteria(msgspec.Struct, frozen=True):
-    """Conditions in addition to a `Query`. Empty ones and None always hold."""
+    """Search conditions in addition to a `ExecutionQuery`. A condition that is empty or None matches all executions."""
 
     exit_codes: frozenset[int] = frozenset()
     triggers: frozenset[str] = frozenset()
@@ -36,13 +33,13 @@ class Criteria(msgspec.Struct, frozen=True):
     text: str = ""
     """Text that the stored output contains."""
     ignore_case: bool = False
-    late: int | None = None
-    """For first attempts of scheduled runs: they started at least this long (ns) after they were due."""
-    deleted: Mapping[str, int] = _NOTHING
-    """Jobs whose executions up to a time (ns) are about to be deleted (`History.delete`). They are not found."""
+    late: DurationNs | None = None
+    """The minimum start delay. Only first attempts of scheduled runs have a start delay."""
+    deleted: Mapping[str, TimeNs] = _NO_DELETIONS
+    """Hides executions that are about to be deleted. It maps job names to the `until` of `History.delete`."""
 
     def match(self, execution: Execution) -> bool:
-        """Whether all conditions except the text hold."""
+        """Return whether all conditions except the text hold."""
         return (
             (not self.exit_codes or execution.exit_code in self.exit_codes)
             and (not self.triggers or not self.triggers.isdisjoint((execution.trigger_type, execution.trigger.value)))
@@ -72,9 +69,9 @@ async def search(
 ) -> Slice:
     """Return up to `limit` executions that match, in the query's order.
 
-    The search stops after `patience` seconds, but always examines some executions. The cursor continues after the last
-    one examined, which need not match. Raises HistoryError, and ValueError for an invalid cursor."""
-    end = time.monotonic() + patience
+    The search stops after `timeout_seconds`, but always examines some executions. The cursor continues after the last
+    examined execution, which need not match. Raises HistoryError, and ValueError for an invalid cursor."""
+    deadline = time.monotonic() + patience
     matches: list[Execution] = []
     while True:
         if criteria.text:
@@ -82,67 +79,79 @@ async def search(
         else:
             page = await history.query(query, limit=LOOKED_AT, cursor=cursor)
         examined = 0
-        async for batch, matching in _batches(history, page.executions, criteria):
+        async for batch, matching in _match_in_batches(history, page.executions, criteria):
             examined += len(batch)
-            room = limit - len(matches)
-            matches += matching[:room]
-            if len(matching) >= room:
+            remaining = limit - len(matches)
+            matches += matching[:remaining]
+            if len(matching) >= remaining:
                 last = matches[-1]
                 more = page.cursor is not None or last != page.executions[-1]
                 return Slice(tuple(matches), encode_cursor(last) if more else None)
-            if time.monotonic() >= end and examined < len(page.executions):
+            if time.monotonic() >= deadline and examined < len(page.executions):
                 return Slice(tuple(matches), encode_cursor(batch[-1]))
-        if page.cursor is None or time.monotonic() >= end:
+        if page.cursor is None or time.monotonic() >= deadline:
             return Slice(tuple(matches), page.cursor)
         cursor = page.cursor
 
 
 async def filtered(history: History, executions: Sequence[Execution], criteria: Criteria) -> list[Execution]:
     """Return the executions that match, in the same order."""
-    return [execution async for _, matching in _batches(history, executions, criteria) for execution in matching]
+    return [
+        execution async for _, matching in _match_in_batches(history, executions, criteria) for execution in matching
+    ]
 
 
-async def _batches(
+async def _match_in_batches(
     history: History, executions: Sequence[Execution], criteria: Criteria
 ) -> AsyncIterator[tuple[Sequence[Execution], list[Execution]]]:
-    """Yield `executions` in batches, each with those in it that match."""
+    """Split `executions` into batches with a limited amount of output, and yield each batch with its matches."""
     start = 0
     while start < len(executions):
         stop, size = start, 0
-        while stop < len(executions) and (stop == start or size < _BYTES):
+        while stop < len(executions) and (stop == start or size < _BATCH_OUTPUT_BYTES):
             execution = executions[stop]
             if criteria.text and criteria.match(execution):
-                size += min(execution.output_size, _PIECE) if execution.state.final else _OPEN_SIZE
+                size += (
+                    min(execution.output_size, _TAIL_BYTES)
+                    if execution.state.final
+                    else _ASSUMED_UNFINISHED_OUTPUT_BYTES
+                )
             stop += 1
         batch = executions[start:stop]
         matching = [execution for execution in batch if criteria.match(execution)]
         if criteria.text:
-            matching = await _containing(history, matching, criteria.needle)
+            matching = await _filter_by_output(history, matching, criteria.needle)
         yield batch, matching
         start = stop
 
 
-async def _containing(history: History, executions: Sequence[Execution], text: Needle) -> list[Execution]:
+async def _filter_by_output(history: History, executions: Sequence[Execution], text: Needle) -> list[Execution]:
     """Return the executions whose stored output contains `text`."""
-    keys = [e.key for e in executions if e.state.ran and (e.output_size or not e.state.final)]
-    ends = await history.outputs(keys, tail=_PIECE) if keys else {}
+    keys = [
+        execution.key
+        for execution in executions
+        if execution.state.ran and (execution.output_size or not execution.state.final)
+    ]
+    tails = await history.outputs(keys, tail=_TAIL_BYTES) if keys else {}
     return [
-        e
-        for e in executions
-        if (end := ends.get(e.key)) and (text.is_in(end.data) or await _before(history, e, end, text))
+        execution
+        for execution in executions
+        if (tail := tails.get(execution.key))
+        and (text.is_in(tail.data) or await _occurs_before_tail(history, execution, tail, text))
     ]
 
 
-async def _before(history: History, execution: Execution, end: StoredOutput, text: Needle) -> bool:
-    """Whether `text` begins in the stored output before its `end`. Reads a part at a time."""
-    place, seen = 0, b""
-    while place < end.start + text.longest - 1:
-        part = await history.output(*execution.key, offset=place, limit=_BYTES)
-        if not part.data or part.start >= end.start:
+async def _occurs_before_tail(history: History, execution: Execution, tail: StoredOutput, text: Needle) -> bool:
+    """Return whether `text` begins in the part of the output before `tail`."""
+    offset, window = 0, b""
+    while offset < tail.start + text.longest - 1:
+        part = await history.output(*execution.key, offset=offset, limit=_BATCH_OUTPUT_BYTES)
+        if not part.data or part.start >= tail.start:
             return False
-        seen = (seen if part.start == place else b"") + part.data
-        if text.is_in(seen):
+        window = (window if part.start == offset else b"") + part.data
+        if text.is_in(window):
             return True
-        place = part.start + len(part.data)
-        seen = seen[-text.longest :]
+        offset = part.start + len(part.data)
+        # Keep an overlap, because a match may span two parts.
+        window = window[-text.longest :]
     return False

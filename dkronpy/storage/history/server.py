@@ -1,4 +1,4 @@
-"""A history in a database server."""
+"""The parts that the histories in PostgreSQL, MySQL and MongoDB share: a connection pool, TLS files and retries."""
 
 from __future__ import annotations
 
@@ -28,19 +28,20 @@ C = TypeVar("C")
 
 
 class Connections(Generic[C]):
-    """Lends at most `limit` connections at a time. `connect` makes one when none is idle; `drop` ends one."""
+    """Lends at most `limit` connections at a time. `connect` opens a connection if none is idle, and `drop` closes
+    it."""
 
     def __init__(self, connect: Callable[[], Awaitable[C]], drop: Callable[[C], None], limit: int) -> None:
         self._connect = connect
         self._drop = drop
-        self._free = asyncio.Semaphore(limit)
+        self._slots = asyncio.Semaphore(limit)
         self._idle: list[C] = []
 
     @asynccontextmanager
     async def use(self) -> AsyncGenerator[C]:
-        """Lend a connection to the caller alone. If the block raises, end it and all idle ones: what broke one has
-        probably broken them too."""
-        async with self._free:
+        """Lend a connection to the caller alone. If the block raises, close this connection and all idle connections,
+        because the same cause has probably broken them too."""
+        async with self._slots:
             connection = self._idle.pop() if self._idle else await self._connect()
             try:
                 yield connection
@@ -60,7 +61,7 @@ class Connections(Generic[C]):
 
 
 class Names(NamedTuple):
-    """What the options of a URL are called. In MongoDB, the certificate's file also has its key."""
+    """The names of the TLS options in a database's URL. In MongoDB, the certificate's file also holds its key."""
 
     authority: str
     certificate: str
@@ -72,8 +73,8 @@ LIBPQ: Final = Names("sslrootcert", "sslcert", "sslkey", "sslpassword")
 
 
 def load_files(context: SSLContext, options: Mapping[str, str], names: Names = LIBPQ) -> None:
-    """Trust the CA in a file, and present the certificate in another, where `options` name them. Raises ValueError,
-    which names the files."""
+    """Load the CA and the client certificate that the URL's `options` name. Raises ValueError, which names the
+    files."""
     used = [names.authority]
     try:
         if names.authority in options:
@@ -88,7 +89,7 @@ def load_files(context: SSLContext, options: Mapping[str, str], names: Names = L
 
 
 def advised(message: str) -> str:
-    """Return the message of an error with what to do if the server's certificate is rejected."""
+    """Return an error message, with advice added if the server's certificate was rejected."""
     if "certificate verify failed" not in message.lower():
         return message
     return f"{message}; the history's URL must name the CA that signed the server's certificate, and its host name"
@@ -102,7 +103,7 @@ M = TypeVar("M")
 CONNECTIONS: Final = 4
 CONNECT_TIMEOUT: Final = 5.0
 ANSWER_TIMEOUT: Final = 30.0
-"""Seconds for all statements of one transaction together."""
+"""The time limit for all statements of one transaction together."""
 
 NO_VIEW: Final = "the history has no view `runs` for queries in SQL, because the database rejects it: %s"
 NO_KEY: Final = (
@@ -125,16 +126,16 @@ class HistoryAway(HistoryError):
 
 
 class ServerHistory(DatabaseHistory, Generic[C]):
-    """A history that may come and go: it opens even while its server is down, and every call connects if needed.
+    """A history in a database server. It opens even while the server is down, and every call connects if necessary.
 
     If a connection breaks, the work is done once more. That is harmless because all writes are idempotent, and it hides
     a restart of the server."""
 
     def __init__(self, output_limit: OutputLimit) -> None:
         super().__init__(output_limit)
-        self._turns = Turns(self._record_all)
-        self._connections = Connections(self._migrated_connection, self._drop, CONNECTIONS)
-        self._migrating = asyncio.Lock()
+        self._write_queue = Turns(self._record_all)
+        self._connections = Connections(self._connect_and_migrate, self._drop, CONNECTIONS)
+        self._migration_lock = asyncio.Lock()
         self._migrated = False
 
     @abstractmethod
@@ -153,12 +154,11 @@ class ServerHistory(DatabaseHistory, Generic[C]):
 
     def _reading(self, connection: C) -> AbstractAsyncContextManager[None]:
         """Return the context for work that only reads."""
-        del connection
         return nullcontext()
 
     @abstractmethod
     async def _begin(self, connection: C) -> None:
-        """Begin a transaction that no other writer's overlaps."""
+        """Begin a transaction that excludes all other writers."""
 
     @abstractmethod
     async def _commit(self, connection: C) -> None: ...
@@ -168,7 +168,7 @@ class ServerHistory(DatabaseHistory, Generic[C]):
         """Return the HistoryError for an error of the database, and any other error unchanged."""
 
     async def open(self) -> None:
-        self._turns.start()
+        self._write_queue.start()
         try:
             async with self._connections.use():
                 pass
@@ -180,15 +180,15 @@ class ServerHistory(DatabaseHistory, Generic[C]):
 
     async def close(self) -> None:
         """Finish the accepted writes, then disconnect."""
-        await self._turns.stop()
+        await self._write_queue.stop()
         self._connections.drop_idle()
 
-    async def _migrated_connection(self) -> C:
+    async def _connect_and_migrate(self) -> C:
         connection: Any = None
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 connection = await self._connect()
-            async with self._migrating:
+            async with self._migration_lock:
                 if not self._migrated:
                     await self._migrate(connection)
                     self._migrated = True
@@ -203,13 +203,13 @@ class ServerHistory(DatabaseHistory, Generic[C]):
             raise translated from error
         return connection
 
-    async def _run(self, work: Work[T], *, writing: bool) -> T:
+    async def _run_with_retry(self, work: Work[T], *, writing: bool) -> T:
         try:
-            return await self._attempt(work, writing=writing)
+            return await self._run_once(work, writing=writing)
         except HistoryAway:
-            return await self._attempt(work, writing=writing)
+            return await self._run_once(work, writing=writing)
 
-    async def _attempt(self, work: Work[T], *, writing: bool) -> T:
+    async def _run_once(self, work: Work[T], *, writing: bool) -> T:
         try:
             async with self._connections.use() as connection, asyncio.timeout(ANSWER_TIMEOUT):
                 if not writing:
@@ -228,14 +228,14 @@ class ServerHistory(DatabaseHistory, Generic[C]):
             raise translated from error
 
     async def _read(self, work: Work[T]) -> T:
-        self._turns.check_open()
-        return await self._run(work, writing=False)
+        self._write_queue.check_open()
+        return await self._run_with_retry(work, writing=False)
 
     async def _write(self, work: Work[T]) -> T:
-        return await self._turns.do(lambda: self._run(work, writing=True))
+        return await self._write_queue.do(lambda: self._run_with_retry(work, writing=True))
 
     async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._turns.write(executions, chunks)
+        await self._write_queue.write(executions, chunks)
 
     async def _record_all(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._run(lambda tables: self._record(tables, executions, chunks), writing=True)
+        await self._run_with_retry(lambda tables: self._record(tables, executions, chunks), writing=True)

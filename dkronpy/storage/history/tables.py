@@ -1,5 +1,7 @@
-"""The operations that a history needs from a database. The rules that use them are in `recording`, `output` and
-`retention`, and are the same for every database."""
+"""Defines `Tables`, the operations that a history needs from a database. The logic on top of them is the same for all
+databases, and is in `recording.py`, `output.py` and `pruning.py`.
+
+A `group` is the id of a run, and also a time. A fire is a time at which a job was due."""
 
 from __future__ import annotations
 
@@ -7,44 +9,47 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
+from dkronpy.core.model.nodes.order import Key as Key  # MOVED
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import LOOKED_AT, AuditLog, DayCount, Position, Query
 from dkronpy.storage.history.rules import LOWEST
 from dkronpy.storage.history.text import Needle
 
 T = TypeVar("T")
 
-Key = tuple[str, int, int, str]
-"""(job, group, attempt, node)."""
 Piece = tuple[int, bytes]
-"""(start, bytes): a part of an execution's output. The pieces of one output do not overlap."""
+"""A stored part of an execution's output, as (offset, bytes). The pieces of one output do not overlap."""
 DayChange = tuple[Key, str, int, int]
 """The change of a day's counters when an execution is written: (key, YYYY-MM-DD, successes, failures)."""
 
 
 class Extent(NamedTuple):
-    """The place of a piece in its output."""
+    """The byte range that a piece covers in its output."""
 
     start: int
     length: int
 
+    @property
+    def end(self) -> int:
+        return self.start + self.length
+
 
 class Indexed(NamedTuple):
-    """How far the current round of keeping up the index for searches by text has come, as groups."""
+    """The progress of one pass that maintains the text search index (see `sql/indexed_tables.py`)."""
 
     filled: int = LOWEST
-    """Emptied blocks up to here have been filled."""
+    """The invalidated blocks up to this group have been rebuilt."""
     swept: int = LOWEST
-    """Blocks up to here have been checked for deleted runs."""
+    """The blocks up to this group have been checked for deleted runs."""
 
 
 class Tables(ABC):
-    """A history's tables, over one connection: executions, pieces of output, counters of days, figures and merge
-    limits.
+    """A history's tables over one connection: executions, output, daily counters, job statistics and merge limits.
 
-    A job's merge limit is the newest group up to which neighbouring skipped or missed fires are merged into one record.
-    """
+    A job's merge limit is the newest group up to which neighbouring skipped or missed fires are merged into one
+    record."""
 
     acts: AuditLog
 
@@ -52,7 +57,7 @@ class Tables(ABC):
 
     @abstractmethod
     async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
-        """Return the executions that exist."""
+        """Return the stored executions with these keys."""
 
     @abstractmethod
     async def find(self, external_id: str) -> list[Execution]:
@@ -60,11 +65,11 @@ class Tables(ABC):
 
     @abstractmethod
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
-        """Insert or replace executions, and add to the counters of days. The keys are distinct."""
+        """Insert or replace executions, and add to the daily counters. The keys are distinct."""
 
     async def add(self, executions: Sequence[Execution]) -> tuple[set[Key], dict[Key, Execution]]:
-        """Insert new executions where that is faster than reading first. Return the keys of those inserted, and the
-        stored records of the others. The keys are distinct."""
+        """Insert the new executions, if this database can do that faster than reading first. Return the inserted keys,
+        and the stored records of the other executions. The keys are distinct."""
         return set(), await self.executions([execution.key for execution in executions])
 
     @abstractmethod
@@ -78,16 +83,15 @@ class Tables(ABC):
     async def suspects(
         self, query: Query, text: Needle, after: Position | None
     ) -> tuple[list[Execution], Position | None]:
-        """Return those of the next executions whose output may contain `text`, in order, and the position of the last
-        one examined (None at the end)."""
-        del text
+        """Scan the next executions. Return the candidates whose output may contain `text`, in order, and the position
+        of the last scanned execution, which is None at the end."""
         page = await self.page(query, after, LOOKED_AT)
         last = page[-1] if len(page) == LOOKED_AT else None
         return page, None if last is None else Position(last.group, last.attempt, last.node, last.job)
 
     async def index(self, done: Indexed) -> tuple[Indexed, bool]:
-        """Index some hundred outputs for `suspects`, where the database has such an index. Return the progress and
-        whether more remain."""
+        """Add a few hundred outputs to the text search index, if there is one. Return the progress, and whether more
+        outputs remain."""
         return done, False
 
     @abstractmethod
@@ -96,7 +100,7 @@ class Tables(ABC):
 
     @abstractmethod
     async def neighbours(self, job: str, group: int) -> list[Execution]:
-        """Return the job's last execution before `group`, one in it and the first one after it, where they exist."""
+        """Return up to three executions of the job: the last before `group`, one in `group`, and the first after it."""
 
     @abstractmethod
     async def previous(self, job: str, state: State, group: int) -> Execution | None:
@@ -105,26 +109,25 @@ class Tables(ABC):
     # ---- output
 
     async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
-        """Insert the first pieces of outputs that have none, where that is faster than reading first. Return the keys
-        of those outputs."""
-        del pieces
+        """Insert the pieces of outputs that are not stored yet, if this database can do that faster than reading first.
+        Return the keys of the inserted outputs."""
         return set()
 
     @abstractmethod
     async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
-        """Return the place of each output's last piece."""
+        """Return the extent of each output's last piece."""
 
     @abstractmethod
     async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
-        """Return the places of the pieces that overlap [begin, end), in order. The first may end before `begin`."""
+        """Return the extents of the pieces that overlap [begin, end), in order. The first may end before `begin`."""
 
     @abstractmethod
     async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
-        """Return the same pieces as `extents`, with their bytes."""
+        """Return the pieces that overlap [begin, end), in order. The first may end before `begin`."""
 
     @abstractmethod
-    async def next_start(self, key: Key, place: int) -> int:
-        """Return the start of the first piece that begins after `place`. There must be one."""
+    async def next_start(self, key: Key, offset: int) -> int:
+        """Return the start of the first piece that begins after `offset`. Such a piece must exist."""
 
     @abstractmethod
     async def append(self, key: Key, start: int, data: bytes) -> None:
@@ -141,39 +144,39 @@ class Tables(ABC):
     async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
         """Return each output's size and the pieces that hold its last bytes, as many as `lengths` says, in order."""
 
-    # ---- counters, merge limits and figures
+    # ---- counters, merge limits and statistics
 
     @abstractmethod
     async def days(self, first: str, last: str) -> list[DayCount]:
         """Return the stored counters of these days."""
 
     @abstractmethod
-    async def ends(self, jobs: frozenset[str], since: int, until: int) -> list[tuple[int, State, int]]:
-        """Return how many runs of these jobs ended between two times (ns, inclusive), by UTC day and state: as (a time
-        in the day, state, number)."""
+    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+        """Count the executions of these jobs that ended between two times (inclusive), by UTC day and state. Each item
+        is (any time in the day, state, count)."""
 
     @abstractmethod
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
-        """Return the merge limits of those jobs that have one."""
+        """Return the merge limits of these jobs. Jobs without a merge limit are left out."""
 
     @abstractmethod
     async def set_merge_limit(self, job: str, group: int) -> None: ...
 
     @abstractmethod
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
-        """Delete the merge limits of those jobs that have no executions left."""
+        """Delete the merge limit of each of these jobs that has no executions left."""
 
     @abstractmethod
     async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
-        """Return the figures of these jobs, in any order."""
+        """Return the statistics of these jobs, in any order."""
 
     @abstractmethod
     async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
-        """Return the first `limit` figures of jobs whose names come after `after`, ordered by the names' bytes."""
+        """Return the statistics of the first `limit` jobs whose names follow `after` in byte order."""
 
     @abstractmethod
     async def put_figures(self, figures: Sequence[JobFigures]) -> None:
-        """Insert or replace figures. The jobs are distinct."""
+        """Insert or replace statistics. The jobs are distinct."""
 
     @abstractmethod
     async def remove_figures(self, job: str) -> None: ...
@@ -186,19 +189,19 @@ class Tables(ABC):
 
     @abstractmethod
     async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
-        """Return the group that has `number` newer ones, counting only groups with an execution in `states`."""
+        """Return the group that has `number` newer groups, counting only groups with an execution in `states`."""
 
     @abstractmethod
     async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
         """Return at most `limit` executions in `states` (None: any) with group <= `until`, the oldest of each state."""
 
     @abstractmethod
-    async def ended_before(self, job: str, states: Collection[State], before: int, limit: int) -> list[Key]:
-        """Return at most `limit` executions in `states` that ended before a time (ns), the oldest of each state."""
+    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+        """Return at most `limit` executions in `states` that ended before a time, the oldest of each state."""
 
     @abstractmethod
-    async def first_end(self, job: str, states: Collection[State]) -> int | None:
-        """Return the time (ns) at which the first execution in `states` ended."""
+    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
+        """Return the time at which the first execution in `states` ended."""
 
     @abstractmethod
     async def over_size(self, job: str, size: int, limit: int) -> int | None:

@@ -1,4 +1,4 @@
-"""A text to search for in outputs, in the same case or in any."""
+"""Matches the text of a search against the raw bytes of job output, with or without regard to case."""
 
 from __future__ import annotations
 
@@ -8,18 +8,20 @@ import msgspec
 
 
 def folded(data: bytes) -> bytes:
-    """Return UTF-8 in lower case. Other bytes stay as they are."""
+    """Convert UTF-8 to lower case. Bytes that are not valid UTF-8 stay as they are."""
     # Which of the two sigmas `lower` chooses depends on the next letter.
     return data.decode(errors="surrogateescape").lower().replace("ς", "σ").encode(errors="surrogateescape")
 
 
 def contains_any_case(data: bytes, text: bytes) -> bool:
-    """Whether `data` contains a text that is `folded`."""
-    return text in (data.lower() if text.isascii() or data.isascii() else folded(data))  # the first is much faster
+    """Return whether `data` contains `text` in any case. `text` must be a result of `fold_case`."""
+    if text.isascii() or data.isascii():
+        return text in data.lower()  # much faster than decoding
+    return text in folded(data)
 
 
 class Needle(msgspec.Struct, frozen=True):
-    """The bytes to find. With `any_case`, they are `folded`."""
+    """The bytes to search for. With `any_case`, they are in lower case."""
 
     data: bytes
     any_case: bool = False
@@ -33,13 +35,15 @@ class Needle(msgspec.Struct, frozen=True):
 
     @property
     def longest(self) -> int:
-        """The most bytes that a match has. A capital can have three times as many as its small letter."""
+        """The maximum size of a match. A capital letter can have three times as many bytes as its lower-case form."""
         return len(self.data) * (3 if self.any_case else 1)
 
     @property
     def clue(self) -> bytes:
-        """The longest part that a database can find if it only knows the capitals of ASCII. It may be empty."""
+        """The longest part of the text that a database can find if it only folds the case of ASCII. It may be empty."""
         if not self.any_case:
             return self.data
         parts = groupby(self.data.decode(), lambda letter: letter.isascii() or letter == letter.upper())
-        return max(("".join(letters).encode() for known, letters in parts if known), key=len, default=b"")
+        return max(
+            ("".join(letters).encode() for is_searchable, letters in parts if is_searchable), key=len, default=b""
+        )

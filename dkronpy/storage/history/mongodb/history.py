@@ -1,4 +1,4 @@
-"""The history in MongoDB."""
+"""Connects to MongoDB and migrates its schema, so that it can hold the history of executions."""
 
 from __future__ import annotations
 
@@ -52,30 +52,30 @@ if TYPE_CHECKING:
 
 Database = AsyncDatabase[dict[str, Any]]
 
-_TLS: Final = Names("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
+_TLS_OPTION_NAMES: Final = Names("tlsCAFile", "tlsCertificateKeyFile", "", "tlsCertificateKeyFilePassword")
 
 
 class MongoServer:
-    """Connects to the server at a URI.
-
-    A client keeps the password and the certificates that it was made with. So a new one replaces it once they have
-    changed."""
+    """Connects to the server at a URI. A pymongo client keeps the password and the certificates that it was created
+    with, so the client is replaced when they change."""
 
     def __init__(self, dsn: str, password: Password) -> None:
         self._dsn = dsn
         self._password = password
-        given = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
-        self._tls = {name: given[name.lower()] for name in _TLS if name.lower() in given}
+        extra_options = {name.lower(): value for name, value in parse_qsl(dsn.partition("?")[2])}
+        self._tls = {name: extra_options[name.lower()] for name in _TLS_OPTION_NAMES if name.lower() in extra_options}
         self._secrets: tuple[object, ...] = ()
-        self._client: _Client | None = None
+        self._client: _MongoClient | None = None
 
     async def connect(self) -> Database:
-        """Return the database of the URI, from which the server has answered."""
+        """Return the URI's database, after checking that the server responds."""
         password, versions = await asyncio.to_thread(self._read_files)
         secrets = (password, *versions)
         if self._client is None or self._secrets != secrets:
-            load_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS)  # pymongo's errors don't name the file
-            outdated, self._client, self._secrets = self._client, _Client(self._dsn, password), secrets
+            load_files(
+                SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS_OPTION_NAMES
+            )  # pymongo's errors don't name the file
+            outdated, self._client, self._secrets = self._client, _MongoClient(self._dsn, password), secrets
             if outdated is not None:
                 await outdated.close()
         database = self._client.database
@@ -83,7 +83,7 @@ class MongoServer:
         return database
 
     def _read_files(self) -> tuple[str | None, list[Version]]:
-        return self._password(), [version_of(self._tls[name]) for name in _TLS[:2] if name in self._tls]
+        return self._password(), [version_of(self._tls[name]) for name in _TLS_OPTION_NAMES[:2] if name in self._tls]
 
     async def close(self) -> None:
         client, self._client = self._client, None
@@ -91,10 +91,10 @@ class MongoServer:
             await client.close()
 
 
-class _Client:
+class _MongoClient:
     def __init__(self, dsn: str, password: str | None) -> None:
         self._heartbeats = _Heartbeats()
-        given: dict[str, Any] = {} if password is None else {"password": password}
+        extra_options: dict[str, Any] = {} if password is None else {"password": password}
         self._client = AsyncMongoClient[dict[str, Any]](
             dsn,
             w="majority",
@@ -104,7 +104,7 @@ class _Client:
             serverSelectionTimeoutMS=int(CONNECT_TIMEOUT * 1000),
             connectTimeoutMS=int(CONNECT_TIMEOUT * 1000),
             socketTimeoutMS=int(ANSWER_TIMEOUT * 1000),
-            **given,
+            **extra_options,
         )
         self.database = self._client.get_default_database()
 
@@ -116,40 +116,40 @@ class _Client:
 
 
 class _Heartbeats(ServerHeartbeatListener):
-    """Tracks the client's checks of servers. Each may open a connection."""
+    """Tracks pymongo's heartbeats, each of which may be opening a connection."""
 
     def __init__(self) -> None:
         self._under_way: set[object] = set()
-        self._none = asyncio.Event()
-        self._none.set()
+        self._idle = asyncio.Event()
+        self._idle.set()
 
     def started(self, event: ServerHeartbeatStartedEvent) -> None:
-        if not event.awaited:  # awaited ones use an open connection
+        if not event.awaited:  # awaited heartbeats use an open connection
             self._under_way.add(event.connection_id)
-            self._none.clear()
+            self._idle.clear()
 
     def succeeded(self, event: ServerHeartbeatSucceededEvent) -> None:
-        self._ended(event.connection_id)
+        self._on_heartbeat_end(event.connection_id)
 
     def failed(self, event: ServerHeartbeatFailedEvent) -> None:
-        self._ended(event.connection_id)
+        self._on_heartbeat_end(event.connection_id)
 
-    def _ended(self, server: object) -> None:
+    def _on_heartbeat_end(self, server: object) -> None:
         self._under_way.discard(server)
         if not self._under_way:
-            self._none.set()
+            self._idle.set()
 
     async def finish(self) -> None:
-        """Wait until no check is under way, for at most `CONNECT_TIMEOUT` seconds."""
+        """Wait until no heartbeat is under way, but no longer than the connect timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                await self._none.wait()
+                await self._idle.wait()
 
 
 # ---- The history in MongoDB.
 
-_REJECTED: Final = frozenset({13, 18, 8000})
-_FULL: Final = frozenset({14031, 16020})
+_ACCESS_DENIED_CODES: Final = frozenset({13, 18, 8000})
+_DISK_FULL_CODES: Final = frozenset({14031, 16020})
 
 
 class MongoHistory(ServerHistory[Database]):
@@ -192,15 +192,18 @@ class MongoHistory(ServerHistory[Database]):
                 await connection[collection].create_indexes(models)
             await connection["dkron_history"].update_one({"_id": "schema"}, {"$max": {"version": number}})
         await connection["execution"].create_index(EXTERNAL, name="by_external_id", sparse=True)
-        await connection["act"].create_indexes([IndexModel(list(f.items()), name=name) for name, f in ACT.items()])
+        await connection["act"].create_indexes(
+            [IndexModel(list(fields.items()), name=name) for name, fields in ACT.items()]
+        )
 
     def _tables(self, connection: Database) -> MongoTables:
         return MongoTables(connection)
 
     async def _begin(self, connection: Database) -> None:
-        """There is nothing to roll back. What an interrupted write has recorded is not written again, so wait until a
-        majority has it, and count it."""
+        """Finish an interrupted write, which can't be rolled back because no transactions are used. A retry skips the
+        records that the write has stored, so they must be made durable and be counted here."""
         if self._interrupted:
+            # Once a quorum has acknowledged this write, it also has all earlier writes.
             await connection["dkron_history"].update_one({"_id": "schema"}, {"$inc": {"interrupted": 1}})
             await MongoTables(connection).count_interrupted()
         self._interrupted = True
@@ -212,13 +215,14 @@ class MongoHistory(ServerHistory[Database]):
         message = advised(f"the history in MongoDB failed: {str(error)[:500]}")
         code = error.code if isinstance(error, OperationFailure) else None
         match error:
-            case ConnectionFailure() | OSError() | TimeoutError() | InvalidOperation():  # the last: a closed client
+            # pymongo raises InvalidOperation for a client that has been closed.
+            case ConnectionFailure() | OSError() | TimeoutError() | InvalidOperation():
                 return HistoryAway(message)
             case WriteConcernError() | BulkWriteError() if not acknowledged(error):
                 return HistoryAway(f"{message}; a majority of the replica set must have each write")
-            case PyMongoError() if code in _FULL:
+            case PyMongoError() if code in _DISK_FULL_CODES:
                 return HistoryFull(f"{message}; free some space on its disk")
-            case PyMongoError() if code in _REJECTED:
+            case PyMongoError() if code in _ACCESS_DENIED_CODES:
                 return HistoryError(f"can't open the history in MongoDB: {str(error)[:500]}")
             case PyMongoError():
                 return HistoryError(message)

@@ -1,8 +1,7 @@
-"""A history's collections in MongoDB.
+"""Implements `Tables`, the database operations of a history, on MongoDB collections. `grp` is a run's id.
 
-They use no transactions, because a standalone server has none. Instead, an interrupted write can be repeated: the rules
-for replacing records still hold, and each day remembers which writes it has counted.
-"""
+No transactions are used, because a standalone server has none. Instead, an interrupted write can be repeated: the rules
+for replacing records still hold, and each day's counters remember which writes they include."""
 
 from __future__ import annotations
 
@@ -17,6 +16,7 @@ from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount
 from dkronpy.storage.history.mongodb.schema import EXTERNAL, MongoAuditLog
 from dkronpy.storage.history.rules import ENDED, IDLE, bounds, ended
@@ -33,15 +33,14 @@ if TYPE_CHECKING:
     Database = AsyncDatabase[dict[str, Any]]
     Document = dict[str, Any]
 
-_ORDER: Final = [("grp", -1), ("attempt", -1), ("node", 1), ("job", 1)]
-_NOTED_WRITES: Final = 50
-"""The number of recently counted writes that each day remembers."""
-_DUPLICATE: Final = 11000
+_QUERY_SORT: Final = [("grp", -1), ("attempt", -1), ("node", 1), ("job", 1)]
+_REMEMBERED_WRITES_PER_DAY: Final = 50
+_DUPLICATE_KEY_CODE: Final = 11000
 
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(Execution).decode
-_pack: Final = msgspec.msgpack.Encoder().encode
-_unpack: Final = msgspec.msgpack.Decoder(JobFigures).decode
+_encode_statistics: Final = msgspec.msgpack.Encoder().encode
+_decode_statistics: Final = msgspec.msgpack.Decoder(JobFigures).decode
 
 
 class MongoTables(Tables):
@@ -50,28 +49,28 @@ class MongoTables(Tables):
         self._output = database["output"]
         self._job = database["job"]
         self._day = database["day"]
-        self._figures = database["figures"]
+        self._statistics = database["figures"]
         self.acts = MongoAuditLog(database)
 
-    async def _executions(
+    async def _find_executions(
         self, conditions: Mapping[str, Any], order: Sequence[tuple[str, int]] | None = None, limit: int = 0
     ) -> list[Execution]:
         cursor = self._execution.find(conditions, ["record"]).limit(limit)
-        return [_decode(document["record"]) for document in await _sorted(cursor, order)]
+        return [_decode(document["record"]) for document in await _fetch_sorted(cursor, order)]
 
     # ---- executions
 
     async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
-        executions = await self._executions({"_id": {"$in": [_id(key) for key in keys]}})
+        executions = await self._find_executions({"_id": {"$in": [_id(key) for key in keys]}})
         return {execution.key: execution for execution in executions}
 
     async def find(self, external_id: str) -> list[Execution]:
-        return await self._executions({EXTERNAL: external_id})
+        return await self._find_executions({EXTERNAL: external_id})
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         if not executions:
             return
-        write = uuid.uuid4().hex
+        write_id = uuid.uuid4().hex
         uncounted: dict[Key, list[list[Any]]] = {}
         for key, *day in days:
             uncounted.setdefault(key, []).append(day)
@@ -79,33 +78,38 @@ class MongoTables(Tables):
         for execution in executions:
             document = execution_document(execution)
             if execution.key in uncounted:
-                document["uncounted"] = {"write": write, "days": uncounted[execution.key]}
+                # The record carries its changes of the daily counters until they are applied, so an interruption can't
+                # lose them.
+                document["uncounted"] = {"write": write_id, "days": uncounted[execution.key]}
             replaceable = {"_id": document["_id"], "weight": {"$lte": document["weight"]}}
             operations.append(ReplaceOne(replaceable, document, upsert=True))
         try:
             await self._execution.bulk_write(operations, ordered=False)
         except BulkWriteError as error:
             # If the stored record must stay, the upsert tries to insert a second one with its key.
-            if not acknowledged(error) or any(one["code"] != _DUPLICATE for one in error.details["writeErrors"]):
+            if not acknowledged(error) or any(
+                write_error["code"] != _DUPLICATE_KEY_CODE for write_error in error.details["writeErrors"]
+            ):
                 raise
-            for one in error.details["writeErrors"]:
-                uncounted.pop(executions[int(one["index"])].key, None)
+            for write_error in error.details["writeErrors"]:
+                uncounted.pop(executions[int(write_error["index"])].key, None)
         if uncounted:
-            await self._count(write, uncounted.values())
-            counted = {"_id": {"$in": [_id(key) for key in uncounted]}, "uncounted.write": write}
+            await self._update_day_counters(write_id, uncounted.values())
+            counted = {"_id": {"$in": [_id(key) for key in uncounted]}, "uncounted.write": write_id}
             await self._execution.update_many(counted, {"$unset": {"uncounted": 1}})
 
     async def count_interrupted(self) -> None:
-        """Add to the days what interrupted writes have recorded but not counted."""
+        """Update the daily counters for the records that interrupted writes have stored but not counted."""
         writes: dict[str, list[list[list[Any]]]] = {}
         async for document in self._execution.find({"uncounted.write": {"$exists": True}}, ["uncounted"]):
             writes.setdefault(document["uncounted"]["write"], []).append(document["uncounted"]["days"])
-        for write, changes in writes.items():
-            await self._count(write, changes)
-            await self._execution.update_many({"uncounted.write": write}, {"$unset": {"uncounted": 1}})
+        for write_id, changes in writes.items():
+            await self._update_day_counters(write_id, changes)
+            await self._execution.update_many({"uncounted.write": write_id}, {"$unset": {"uncounted": 1}})
 
-    async def _count(self, write: str, changes: Iterable[list[list[Any]]]) -> None:
-        """Add what a write changes to the counters of days, as [date, successes, failures], unless they include it."""
+    async def _update_day_counters(self, write_id: str, changes: Iterable[list[list[Any]]]) -> None:
+        """Add a write's changes, each [date, successes, failures], to the daily counters that don't include them
+        yet."""
         success: Counter[str] = Counter()
         failed: Counter[str] = Counter()
         for days in changes:
@@ -115,40 +119,42 @@ class MongoTables(Tables):
         for date in success:
             change = {
                 "$inc": {"success": success[date], "failed": failed[date]},
-                "$push": {"writes": {"$each": [write], "$slice": -_NOTED_WRITES}},
+                "$push": {"writes": {"$each": [write_id], "$slice": -_REMEMBERED_WRITES_PER_DAY}},
             }
             with suppress(DuplicateKeyError):  # the day exists and has counted the write
-                await self._day.update_one({"_id": date, "writes": {"$ne": write}}, change, upsert=True)
+                await self._day.update_one({"_id": date, "writes": {"$ne": write_id}}, change, upsert=True)
 
     async def remove(self, keys: Sequence[Key]) -> None:
         ids = [_id(key) for key in keys]
+        # The output goes first, because after an interruption it could not be found without its execution.
         await self._output.delete_many({"run": {"$in": ids}})
         await self._execution.delete_many({"_id": {"$in": ids}})
 
     async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
         page: list[Execution] = []
-        for conditions in _ranges(query, after):
+        for conditions in _page_filters(query, after):
             if len(page) < limit:
-                page += await self._executions(conditions, _ORDER, limit - len(page))
+                page += await self._find_executions(conditions, _QUERY_SORT, limit - len(page))
         return page
 
     async def count(self, query: Query) -> int:
-        for conditions in _ranges(query, None):
+        # Without a position to continue from, there is at most one range.
+        for conditions in _page_filters(query, None):
             return await self._execution.count_documents(conditions)
         return 0
 
     async def neighbours(self, job: str, group: int) -> list[Execution]:
-        newest_first = _ORDER[:3]
+        newest_first = _QUERY_SORT[:3]
         oldest_first = [(name, -direction) for name, direction in newest_first]
         return [
-            *await self._executions({"job": job, "grp": {"$lt": group}}, newest_first, 1),
-            *await self._executions({"job": job, "grp": group}, None, 1),
-            *await self._executions({"job": job, "grp": {"$gt": group}}, oldest_first, 1),
+            *await self._find_executions({"job": job, "grp": {"$lt": group}}, newest_first, 1),
+            *await self._find_executions({"job": job, "grp": group}, None, 1),
+            *await self._find_executions({"job": job, "grp": {"$gt": group}}, oldest_first, 1),
         ]
 
     async def previous(self, job: str, state: State, group: int) -> Execution | None:
         conditions = {"job": job, "state": state.value, "grp": {"$lt": group}}
-        return next(iter(await self._executions(conditions, [("grp", -1)], 1)), None)
+        return next(iter(await self._find_executions(conditions, [("grp", -1)], 1)), None)
 
     # ---- output
 
@@ -163,25 +169,25 @@ class MongoTables(Tables):
         return {ids[document["_id"]]: _extent(document) for document in documents}
 
     async def _all_extents(self, keys: Collection[Key]) -> dict[Key, list[Extent]]:
-        """Return the places of each output's pieces, in order."""
+        """Return the extents of each output's pieces, in order."""
         ids = {_id(key): key for key in keys}
         cursor = self._output.find({"run": {"$in": list(ids)}}, ["run", "start", "stop"])
         extents: dict[Key, list[Extent]] = {}
-        for document in await _sorted(cursor, [("start", 1)]):
+        for document in await _fetch_sorted(cursor, [("start", 1)]):
             extents.setdefault(ids[document["run"]], []).append(_extent(document))
         return extents
 
     async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
-        cursor = self._output.find(_within(key, begin, end), ["start", "stop"])
-        return [_extent(document) for document in await _sorted(cursor, [("start", 1)])]
+        cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "stop"])
+        return [_extent(document) for document in await _fetch_sorted(cursor, [("start", 1)])]
 
     async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
-        cursor = self._output.find(_within(key, begin, end), ["start", "data"])
-        return [(document["start"], document["data"]) for document in await _sorted(cursor, [("start", 1)])]
+        cursor = self._output.find(_overlap_filter(key, begin, end), ["start", "data"])
+        return [(document["start"], document["data"]) for document in await _fetch_sorted(cursor, [("start", 1)])]
 
-    async def next_start(self, key: Key, place: int) -> int:
-        cursor = self._output.find({"run": _id(key), "start": {"$gt": place}}, ["start"]).limit(1)
-        return (await _sorted(cursor, [("start", 1)]))[0]["start"]
+    async def next_start(self, key: Key, offset: int) -> int:
+        cursor = self._output.find({"run": _id(key), "start": {"$gt": offset}}, ["start"]).limit(1)
+        return (await _fetch_sorted(cursor, [("start", 1)]))[0]["start"]
 
     async def append(self, key: Key, start: int, data: bytes) -> None:
         (stored,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
@@ -205,29 +211,29 @@ class MongoTables(Tables):
 
     async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
         stored = await self._all_extents(lengths)
-        sizes = {key: sum(extents[-1]) for key, extents in stored.items()}
+        sizes = {key: extents[-1].end for key, extents in stored.items()}
         ids = {
             _piece_id(key, extent.start): key
             for key, extents in stored.items()
             for extent in extents
-            if sum(extent) > sizes[key] - lengths[key]
+            if extent.end > sizes[key] - lengths[key]
         }
         tails: dict[Key, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
         cursor = self._output.find({"_id": {"$in": list(ids)}}, ["start", "data"])
-        for document in await _sorted(cursor, [("start", 1)]):
+        for document in await _fetch_sorted(cursor, [("start", 1)]):
             tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
         return tails
 
-    # ---- counters, merge limits and figures
+    # ---- counters, merge limits and statistics
 
     async def days(self, first: str, last: str) -> list[DayCount]:
         documents = await self._day.find({"_id": {"$gte": first, "$lte": last}}, ["success", "failed"]).to_list()
         return [DayCount(document["_id"], document["success"], document["failed"]) for document in documents]
 
-    async def ends(self, jobs: frozenset[str], since: int, until: int) -> list[tuple[int, State, int]]:
+    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
         conditions = {"job": {"$in": list(jobs)}, "state": _any_of(ENDED), "ended": {"$gte": since, "$lte": until}}
         cursor = self._execution.find(conditions, {"ended": 1, "state": 1, "_id": 0})
-        return [(one["ended"], State(one["state"]), 1) async for one in cursor]
+        return [(document["ended"], State(document["state"]), 1) async for document in cursor]
 
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
         documents = await self._job.find({"_id": {"$in": list(jobs)}}, ["folded"]).to_list()
@@ -242,27 +248,28 @@ class MongoTables(Tables):
                 await self._job.delete_one({"_id": job})
 
     async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
-        documents = await self._figures.find({"_id": {"$in": list(jobs)}}, ["record"]).to_list()
-        return [_unpack(document["record"]) for document in documents]
+        documents = await self._statistics.find({"_id": {"$in": list(jobs)}}, ["record"]).to_list()
+        return [_decode_statistics(document["record"]) for document in documents]
 
     async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
-        cursor = self._figures.find({"_id": {"$gt": after}}, ["record"]).limit(limit)
-        return [_unpack(document["record"]) for document in await _sorted(cursor, [("_id", 1)])]
+        cursor = self._statistics.find({"_id": {"$gt": after}}, ["record"]).limit(limit)
+        return [_decode_statistics(document["record"]) for document in await _fetch_sorted(cursor, [("_id", 1)])]
 
     async def put_figures(self, figures: Sequence[JobFigures]) -> None:
         operations: list[ReplaceOne[Document]] = [
-            ReplaceOne({"_id": of.job}, {"_id": of.job, "record": _pack(of)}, upsert=True) for of in figures
+            ReplaceOne({"_id": record.job}, {"_id": record.job, "record": _encode_statistics(record)}, upsert=True)
+            for record in figures
         ]
-        await self._figures.bulk_write(operations, ordered=False)
+        await self._statistics.bulk_write(operations, ordered=False)
 
     async def remove_figures(self, job: str) -> None:
-        await self._figures.delete_one({"_id": job})
+        await self._statistics.delete_one({"_id": job})
 
     # ---- retention
 
     async def next_job(self, after: str) -> str | None:
         cursor = self._execution.find({"job": {"$gt": after}}, ["job"]).limit(1)
-        documents = await _sorted(cursor, [("job", 1)])
+        documents = await _fetch_sorted(cursor, [("job", 1)])
         return documents[0]["job"] if documents else None
 
     async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
@@ -278,21 +285,21 @@ class MongoTables(Tables):
         conditions: Document = {"job": job, "grp": {"$lte": until}}
         if states is not None:
             conditions["state"] = _any_of(states)
-        return await self._keys(conditions, "grp", limit)
+        return await self._find_keys(conditions, "grp", limit)
 
-    async def ended_before(self, job: str, states: Collection[State], before: int, limit: int) -> list[Key]:
-        return await self._keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
+    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+        return await self._find_keys({"job": job, "state": _any_of(states), "ended": {"$lt": before}}, "ended", limit)
 
-    async def _keys(self, conditions: Document, order: str, limit: int) -> list[Key]:
+    async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[Key]:
         cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
         return [
             (document["job"], document["grp"], document["attempt"], document["node"])
-            for document in await _sorted(cursor, [(order, 1)])
+            for document in await _fetch_sorted(cursor, [(order, 1)])
         ]
 
-    async def first_end(self, job: str, states: Collection[State]) -> int | None:
+    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
         conditions: Document = {"job": job, "state": _any_of(states), "ended": {"$ne": None}}
-        documents = await _sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
+        documents = await _fetch_sorted(self._execution.find(conditions, ["ended"]).limit(1), [("ended", 1)])
         return documents[0]["ended"] if documents else None
 
     async def over_size(self, job: str, size: int, limit: int) -> int | None:
@@ -312,16 +319,16 @@ class MongoTables(Tables):
 
 
 def acknowledged(error: WriteConcernError | BulkWriteError) -> bool:
-    """Return whether a majority has what was written in spite of an error."""
+    """Return whether, in spite of `error`, a quorum has acknowledged what was written."""
     return isinstance(error, BulkWriteError) and not error.details.get("writeConcernErrors")
 
 
-async def _sorted(cursor: AsyncCursor[Document], order: Sequence[tuple[str, int]] | None) -> list[Document]:
+async def _fetch_sorted(cursor: AsyncCursor[Document], order: Sequence[tuple[str, int]] | None) -> list[Document]:
     return await (cursor.sort(list(order)) if order else cursor).to_list()
 
 
 def execution_document(execution: Execution) -> Document:
-    """Return the document of the collection `execution`. A record only replaces one whose `weight` is not greater."""
+    """Return the document for the collection `execution`."""
     document: Document = {
         "_id": _id(execution.key),
         "job": execution.job,
@@ -331,12 +338,19 @@ def execution_document(execution: Execution) -> Document:
         "state": execution.state.value,
         "ended": ended(execution),
         "size": execution.output_size,
-        "weight": 0 if not execution.state.final else 1 if execution.state is State.LOST else 2,
+        "weight": _precedence(execution.state),
         "record": _encode(execution),
     }
     if execution.reported:
         document[EXTERNAL] = execution.reported
     return document
+
+
+def _precedence(state: State) -> int:
+    """Rank a state. A record only replaces a record whose state has the same or a lower rank."""
+    if state is State.LOST:
+        return 1
+    return 2 if state.final else 0
 
 
 def _id(key: Key) -> str:
@@ -351,7 +365,7 @@ def _extent(document: Document) -> Extent:
     return Extent(document["start"], document["stop"] - document["start"])
 
 
-def _within(key: Key, begin: int, end: int) -> Document:
+def _overlap_filter(key: Key, begin: int, end: int) -> Document:
     return {"run": _id(key), "start": {"$lt": end}, "stop": {"$gt": begin}}
 
 
@@ -359,9 +373,9 @@ def _any_of(states: Collection[State]) -> Document:
     return {"$in": [state.value for state in states]}
 
 
-def _ranges(query: Query, after: Position | None) -> Iterator[Document]:
+def _page_filters(query: Query, after: Position | None) -> Iterator[Document]:
     """Yield conditions that together list the executions after a position, in the query's order. See
-    `sql.pages.page_statements`.
+    `page_statements` in `sql/statements.py`.
 
     Where an index has the state before the columns of the order, the conditions name the states. MongoDB then merges
     their ranges without sorting."""

@@ -1,4 +1,4 @@
-"""The history in MySQL or MariaDB."""
+"""Keeps the history of executions in MySQL or MariaDB: the SQL dialect, connections and schema migration."""
 
 from __future__ import annotations
 
@@ -37,19 +37,19 @@ log = logging.getLogger(__name__)
 
 # ---- The history's SQL in MySQL's dialect, and the options of a connection.
 
-_MODE = "SET SESSION sql_mode = 'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'"
+_SET_MODE_SQL = "SET SESSION sql_mode = 'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'"
 _TLS_OPTIONS = frozenset({"sslmode", "sslrootcert", "sslcert", "sslkey"})
 _TLS_MODES = ("disable", "require", "verify-ca", "verify-full")
 
 
 class MysqlConnection(RowByRowConnection):
-    """Texts are sent as bytes, because the tables store them as bytes."""
+    """MySQL's dialect. Strings are sent as bytes, because the tables store them as bytes."""
 
     join = "STRAIGHT_JOIN"
     on_conflict = "ON DUPLICATE KEY UPDATE"
     new_value = "VALUES({column})"
     contains = "locate(:text, data) > 0"
-    # Any bytes are valid in latin1.
+    # `lower` ignores binary strings, so they are converted to latin1, in which any bytes are valid.
     contains_any_case = (
         "locate(CAST(lower(CONVERT(CAST(:text AS BINARY) USING latin1)) AS BINARY), "
         "CAST(lower(CONVERT(data USING latin1)) AS BINARY)) > 0"
@@ -65,13 +65,13 @@ class MysqlConnection(RowByRowConnection):
 
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
         async with self._connection.cursor() as cursor:
-            values = {name: _stored(value) for name, value in parameters.items()}
-            await cursor.execute(_formatted(statement) if values else statement, values or None)
+            values = {name: _encode_value(value) for name, value in parameters.items()}
+            await cursor.execute(_to_pyformat(statement) if values else statement, values or None)
             return await cursor.fetchall() if cursor.description else ()
 
     async def execute_many(self, statement: str, rows: Rows) -> None:
         async with self._connection.cursor() as cursor:
-            await cursor.executemany(statement, [[_stored(value) for value in row] for row in rows])
+            await cursor.executemany(statement, [[_encode_value(value) for value in row] for row in rows])
 
     def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
         parameters: Parameters = {}
@@ -86,16 +86,16 @@ class MysqlConnection(RowByRowConnection):
         return f"({' UNION ALL '.join(selects)}) AS wanted", parameters
 
     def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
-        return f"{column} IN :{column}s", {f"{column}s": tuple(map(_stored, values))}
+        return f"{column} IN :{column}s", {f"{column}s": tuple(map(_encode_value, values))}
 
 
 @lru_cache(maxsize=2048)
-def _formatted(statement: str) -> str:
+def _to_pyformat(statement: str) -> str:
     """Return a statement with `%(name)s` for each `:name`."""
     return NAMED.sub(r"%(\1)s", statement.replace("%", "%%"))
 
 
-def _stored(value: Any) -> Any:
+def _encode_value(value: Any) -> Any:
     return value.encode() if isinstance(value, str) else value
 
 
@@ -116,14 +116,14 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
         "charset": "utf8mb4",
         "autocommit": True,
         "connect_timeout": CONNECT_TIMEOUT,
-        "init_command": _MODE,
+        "init_command": _SET_MODE_SQL,
     }
-    if context := _tls(query):
+    if context := _create_tls_context(query):
         options["ssl"] = context
     return options
 
 
-def _tls(query: dict[str, str]) -> ssl.SSLContext | None:
+def _create_tls_context(query: dict[str, str]) -> ssl.SSLContext | None:
     mode = query.get("sslmode", "verify-full" if "sslrootcert" in query else "disable")
     if mode not in _TLS_MODES:
         raise ValueError(f"sslmode is {mode!r}; it must be one of {', '.join(_TLS_MODES)}")
@@ -141,18 +141,20 @@ def _tls(query: dict[str, str]) -> ssl.SSLContext | None:
 
 # ---- The history in MySQL or MariaDB.
 
-_LOCK: Final = "SELECT version FROM dkron_history FOR UPDATE"
-_ISOLATION: Final = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
-_FULL: Final = frozenset({1021, 1041, 1114})
-_REJECTED: Final = frozenset({1044, 1045, 1049, 1698, 3159})
-"""Wrong user, password or database, or no TLS."""
-_WITHOUT_TLS: Final = frozenset({1045, 3159})
-"""The server or the user may require TLS."""
-_USE_TLS: Final = (
+_WRITE_LOCK_SQL: Final = "SELECT version FROM dkron_history FOR UPDATE"
+_SET_ISOLATION_SQL: Final = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
+_DISK_FULL_CODES: Final = frozenset({1021, 1041, 1114})
+_ACCESS_DENIED_CODES: Final = frozenset({1044, 1045, 1049, 1698, 3159})
+"""These codes mean that the user, the password or the database is wrong, or that TLS is required."""
+_TLS_REQUIRED_CODES: Final = frozenset({1045, 3159})
+"""These codes may mean that the server or the user requires TLS."""
+_TLS_HINT: Final = (
     "; if it requires TLS, add ?sslmode=verify-full to the URL, and &sslrootcert=FILE if its CA is not a public one"
 )
-_AWAY: Final = frozenset({1040, 1053, 1152, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 2002, 2003, 2006, 2013, 2014})
-"""The server is down, stopping or read-only, or another transaction is in the way."""
+_UNAVAILABLE_CODES: Final = frozenset(
+    {1040, 1053, 1152, 1205, 1213, 1290, 1317, 1792, 1836, 1927, 2002, 2003, 2006, 2013, 2014}
+)
+"""These codes mean that the server is down, stopping or read-only, or that another transaction is in the way."""
 
 
 class MysqlHistory(ServerHistory[Connection]):
@@ -163,7 +165,7 @@ class MysqlHistory(ServerHistory[Connection]):
 
     def __init__(self, dsn: str, *, password: Password = in_url, output_limit: OutputLimit = everything) -> None:
         super().__init__(output_limit)
-        connect_options(dsn)
+        connect_options(dsn)  # rejects an invalid DSN now instead of at the first connection
         self._dsn = dsn
         self._password = password
 
@@ -171,7 +173,7 @@ class MysqlHistory(ServerHistory[Connection]):
         options = await asyncio.to_thread(lambda: connect_options(self._dsn, self._password()))
         connection = await asyncmy.connect(**options)
         try:
-            await MysqlConnection(connection).fetch(_ISOLATION)
+            await MysqlConnection(connection).fetch(_SET_ISOLATION_SQL)
         except BaseException:
             connection.close()
             raise
@@ -195,10 +197,10 @@ class MysqlHistory(ServerHistory[Connection]):
             raise HistoryError("the history's database belongs to another program: name an empty one")
         if "dkron_history" not in names:
             await fetch("CREATE TABLE dkron_history (version INT PRIMARY KEY) ENGINE = InnoDB")
-        found = await fetch("SELECT version FROM dkron_history")
-        if not found:
+        version_rows = await fetch("SELECT version FROM dkron_history")
+        if not version_rows:
             await fetch("INSERT INTO dkron_history VALUES (0)")
-        version = found[0][0] if found else 0
+        version = version_rows[0][0] if version_rows else 0
         for number, statements in enumerate(outstanding(MIGRATIONS, version), version + 1):
             for statement in statements:
                 await fetch(statement)
@@ -208,17 +210,17 @@ class MysqlHistory(ServerHistory[Connection]):
         if "act" not in names:
             await fetch(ACT)
         if not await fetch(VERSION_KEY_HELD):
-            await self._add(connection, VERSION_KEY, NO_KEY)
+            await self._execute_optional(connection, VERSION_KEY, NO_KEY)
         if "runs" not in names:
-            await self._add(connection, RUNS, NO_VIEW)
+            await self._execute_optional(connection, RUNS, NO_VIEW)
         await fetch("SELECT RELEASE_LOCK(concat('dkron history ', database()))")
 
-    async def _add(self, connection: Connection, statement: str, without: str) -> None:
-        """Execute a statement that the history can do without. Log `without` if the database rejects it."""
+    async def _execute_optional(self, connection: Connection, statement: str, warning: str) -> None:
+        """Execute a statement that the history can do without. Log `warning` if the database rejects it."""
         try:
             await MysqlConnection(connection).fetch(statement)
         except errors.MySQLError as error:
-            log.warning(without, error.args[-1])
+            log.warning(warning, error.args[-1])
 
     def _tables(self, connection: Connection) -> SqlTables:
         return SqlTables(MysqlConnection(connection))
@@ -226,7 +228,7 @@ class MysqlHistory(ServerHistory[Connection]):
     async def _begin(self, connection: Connection) -> None:
         fetch = MysqlConnection(connection).fetch
         await fetch("BEGIN")
-        await fetch(_LOCK)
+        await fetch(_WRITE_LOCK_SQL)
 
     async def _commit(self, connection: Connection) -> None:
         await MysqlConnection(connection).fetch("COMMIT")
@@ -239,12 +241,12 @@ class MysqlHistory(ServerHistory[Connection]):
         code = error.args[0] if error.args else None
         reason = advised(str(error.args[-1])) if error.args else type(error).__name__
         message = f"the history in MySQL failed: {reason} ({code})"
-        if code in _FULL:
+        if code in _DISK_FULL_CODES:
             return HistoryFull(f"{message}; free some space on its disk")
-        if code in _REJECTED:
-            advice = _USE_TLS if code in _WITHOUT_TLS and "ssl" not in self._dsn.partition("?")[2] else ""
+        if code in _ACCESS_DENIED_CODES:
+            advice = _TLS_HINT if code in _TLS_REQUIRED_CODES and "ssl" not in self._dsn.partition("?")[2] else ""
             return HistoryError(f"can't open the history in MySQL: {reason}{advice}")
-        if code in _AWAY or isinstance(error, errors.InterfaceError):
+        if code in _UNAVAILABLE_CODES or isinstance(error, errors.InterfaceError):
             return HistoryAway(message)
         return HistoryError(message)
 

@@ -1,4 +1,4 @@
-"""The schema of a history in MySQL or MariaDB."""
+"""The schema of a history in MySQL or MariaDB. `sqlite/schema.py` explains the tables and their columns."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ MIGRATIONS: Final = (
         ) ENGINE = InnoDB""",
     ),
 )
-"""Statements n update the schema from version n to n + 1. The table `dkron_history` holds the version."""
+"""Item n migrates the schema from version n to n + 1. The table `dkron_history` holds the version."""
 
 EXTERNAL_RUN: Final = """
     CREATE TABLE external_run (
@@ -59,7 +59,8 @@ EXTERNAL_RUN: Final = """
         INDEX by_id (id)
     ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC
 """
-"""Created where it is missing, like the view `runs`: see `ADDED` in `sqlite/schema.py`."""
+"""This table, the audit table and the view `runs` are created whenever they are missing. They don't raise the schema
+version, so that older releases can still open the database."""
 
 ACT: Final = """
     CREATE TABLE act (
@@ -75,10 +76,9 @@ ACT: Final = """
         INDEX by_action (action, id)
     ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC
 """
-"""Created where it is missing."""
 
 VERSION_KEY: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
-"""For tables that version 0.1.0 created."""
+"""Release 0.1.0 created this table without a primary key."""
 
 VERSION_KEY_HELD: Final = """
     SELECT 1 FROM information_schema.statistics
@@ -86,57 +86,57 @@ VERSION_KEY_HELD: Final = """
 """
 
 
-# ---- The view `runs` in MySQL and MariaDB, for people's own queries.
+# ---- The view `runs` in MySQL and MariaDB, for users' own queries.
 
 
-def _text(column: str) -> str:
-    """Return a column as text. The tables hold bytes."""
+def _text_sql(column: str) -> str:
+    """Return the SQL that converts a column, which holds bytes, to text."""
     return f"convert({column} USING utf8mb4)"
 
 
-def _time(ns: str) -> str:
-    """Return a time in UTC, whatever the zone of the session."""
+def _time_sql(ns: str) -> str:
+    """Return the SQL that converts nanoseconds to a time in UTC, whatever the session's time zone is."""
     return f"TIMESTAMP '1970-01-01 00:00:00' + INTERVAL ({ns}) DIV 1000 MICROSECOND"
 
 
-def _field(path: str) -> str:
-    return f"json_unquote(json_extract({_text('e.record')}, '$.{path}'))"
+def _json_text(path: str) -> str:
+    return f"json_unquote(json_extract({_text_sql('e.record')}, '$.{path}'))"
 
 
-def _number(path: str) -> str:
-    return f"cast({_field(path)} AS SIGNED)"
+def _json_int(path: str) -> str:
+    return f"cast({_json_text(path)} AS SIGNED)"
 
 
-def _same(piece: str) -> str:
+def _same_key(piece: str) -> str:
     return " AND ".join(f"{piece}.{column} = e.{column}" for column in ("job", "grp", "attempt", "node"))
 
 
 RUNS: Final = f"""
 CREATE VIEW runs AS SELECT
-    {_text("e.job")} AS job,
-    concat(e.grp, '-', e.attempt, if(e.node = '', '', '-'), {_text("e.node")}) AS id,
+    {_text_sql("e.job")} AS job,
+    concat(e.grp, '-', e.attempt, if(e.node = '', '', '-'), {_text_sql("e.node")}) AS id,
     e.grp AS run_id,
     e.attempt AS attempt,
-    {_text("e.node")} AS node,
-    {_text("e.state")} AS state,
+    {_text_sql("e.node")} AS node,
+    {_text_sql("e.state")} AS state,
     e.job AS job_key,
     e.state AS state_key,
-    coalesce({_field("origin.type")}, {_field("trigger")}, 'schedule') AS trigger_type,
-    {_time("e.grp")} AS due,
-    {_time(_number("started"))} AS started,
-    {_time(_number("finished"))} AS finished,
-    {_number("exit_code")} AS exit_code,
-    if(e.attempt = 1 AND {_field("trigger")} IS NULL,
-        greatest({_number("started")} - coalesce({_number("fire")}, e.grp), 0) / 1e9, NULL) AS delay,
-    ({_number("finished")} - {_number("started")}) / 1e9 AS duration,
-    coalesce({_field("reported")}, '') AS external_id,
-    coalesce({_text("concat(coalesce(one.data, ''), last.data)")},
-        {_text("convert(concat(coalesce(one.data, ''), last.data) USING latin1)")}) AS output
+    coalesce({_json_text("origin.type")}, {_json_text("trigger")}, 'schedule') AS trigger_type,
+    {_time_sql("e.grp")} AS due,
+    {_time_sql(_json_int("started"))} AS started,
+    {_time_sql(_json_int("finished"))} AS finished,
+    {_json_int("exit_code")} AS exit_code,
+    if(e.attempt = 1 AND {_json_text("trigger")} IS NULL,
+        greatest({_json_int("started")} - coalesce({_json_int("fire")}, e.grp), 0) / 1e9, NULL) AS delay,
+    ({_json_int("finished")} - {_json_int("started")}) / 1e9 AS duration,
+    coalesce({_json_text("reported")}, '') AS external_id,
+    coalesce({_text_sql("concat(coalesce(one.data, ''), last.data)")},
+        {_text_sql("convert(concat(coalesce(one.data, ''), last.data) USING latin1)")}) AS output
 FROM execution AS e
-LEFT JOIN output AS last ON {_same("last")}
-    AND last.start = (SELECT max(p.start) FROM output AS p WHERE {_same("p")})
-LEFT JOIN output AS one ON {_same("one")}
-    AND one.start = (SELECT max(p.start) FROM output AS p WHERE {_same("p")} AND p.start < last.start)
+LEFT JOIN output AS last ON {_same_key("last")}
+    AND last.start = (SELECT max(p.start) FROM output AS p WHERE {_same_key("p")})
+LEFT JOIN output AS one ON {_same_key("one")}
+    AND one.start = (SELECT max(p.start) FROM output AS p WHERE {_same_key("p")} AND p.start < last.start)
 """
-"""MySQL only reads the rows that it needs if the columns of a view have no subqueries. So `output` has the last two
-pieces: at least 16 kB. `job_key` and `state_key` are indexed, because they are the tables' own columns."""
+"""MySQL only avoids reading all rows of a view if its columns have no subqueries. So the column `output` is joined from
+just the last two stored pieces, which hold at least 16 kB. Filters on `job_key` and `state_key` can use the indexes."""

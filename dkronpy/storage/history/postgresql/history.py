@@ -1,4 +1,4 @@
-"""The history in PostgreSQL."""
+"""Keeps the history of executions in PostgreSQL: the SQL dialect, connections, pooler support and error handling."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
 
 # ---- The history's SQL in PostgreSQL's dialect.
 
-_ARRAYS: Final = {int: "bigint[]", str: "text[]", bytes: "bytea[]"}
+_ARRAY_TYPES: Final = {int: "bigint[]", str: "text[]", bytes: "bytea[]"}
 
 
 class PostgresConnection(SqlConnection):
-    """Takes any number of rows as one array for each column."""
+    """PostgreSQL's dialect. Any number of rows is sent as one array per column."""
 
     contains = "position(CAST(:text AS bytea) IN data) > 0"
     contains_any_case = (
@@ -50,15 +50,15 @@ class PostgresConnection(SqlConnection):
         return await self._connection.fetch(text, *(parameters[name] for name in names))
 
     def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
-        arrays = ", ".join(f"CAST(:w{n} AS {_ARRAYS[kind]})" for n, kind in enumerate(columns.values()))
+        arrays = ", ".join(f"CAST(:w{n} AS {_ARRAY_TYPES[kind]})" for n, kind in enumerate(columns.values()))
         parameters = {f"w{n}": list(values) for n, values in enumerate(zip(*rows, strict=True))}
         return f"unnest({arrays}) AS wanted ({', '.join(columns)})", parameters
 
     def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
         return f"{column} = ANY(CAST(:{column}s AS text[]))", {f"{column}s": list(values)}
 
-    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
-        await self.insert_returning(table, columns, rows, otherwise)
+    async def insert(self, table: str, columns: Columns, rows: Rows, conflict_clause: str) -> None:
+        await self.insert_returning(table, columns, rows, conflict_clause)
 
     async def insert_returning(self, table: str, columns: Columns, rows: Rows, clauses: str) -> Rows:
         """Insert rows with `clauses` at the end of the statement. Return the rows of its RETURNING clause."""
@@ -86,7 +86,7 @@ def numbered(statement: str) -> tuple[str, tuple[str, ...]]:
 
 # ---- A history's tables in PostgreSQL, which inserts new rows without reading first.
 
-_RETURNING = f"RETURNING {', '.join(KEY)}"
+_RETURNING_KEY_SQL = f"RETURNING {', '.join(KEY)}"
 
 
 class PostgresTables(IndexedTables):
@@ -101,7 +101,7 @@ class PostgresTables(IndexedTables):
             "execution",
             EXECUTION,
             execution_rows(executions),
-            f"ON CONFLICT (job, grp, attempt, node) DO NOTHING {_RETURNING}",
+            f"ON CONFLICT (job, grp, attempt, node) DO NOTHING {_RETURNING_KEY_SQL}",
         )
         added: set[Key] = set(map(tuple, rows))
         await self._put_external(execution for execution in executions if execution.key in added)
@@ -110,13 +110,15 @@ class PostgresTables(IndexedTables):
 
     async def begin_outputs(self, pieces: Sequence[tuple[Key, int, bytes]]) -> set[Key]:
         new = f"WHERE (SELECT max(o.start) FROM output AS o WHERE {same_key('o')}) IS NULL"
-        rows = await self._postgres.insert_returning("output", OUTPUT, piece_rows(pieces), f"{new} {_RETURNING}")
+        rows = await self._postgres.insert_returning(
+            "output", OUTPUT, piece_rows(pieces), f"{new} {_RETURNING_KEY_SQL}"
+        )
         return set(map(tuple, rows))
 
 
 # ---- Connections to a PostgreSQL server, or to a pooler such as PgBouncer in front of it.
 
-_OF_CONNECTION: Final = frozenset(
+_CONNECTION_PARAMETERS: Final = frozenset(
     [
         *("host", "port", "user", "password", "passfile", "dbname", "database", "service", "servicefile"),
         *("sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword", "sslcrl", "sslnegotiation"),
@@ -124,12 +126,12 @@ _OF_CONNECTION: Final = frozenset(
         *("application_name", "options"),
     ]
 )
-"""The parameters of a URL that are for connecting. All others are settings of the session."""
-_OPTION: Final = re.compile(r"\s*(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\\\s])*)\s*")
-"""A setting in the parameter `options`."""
-_PLANS: Final = {"seq_page_cost": "0.01", "random_page_cost": "0.01"}
-"""Make the planner choose the index that reads the fewest rows. With the usual costs, it prefers to read many times as
-many rows if they probably lie together on the disk."""
+"""The URL parameters that configure the connection. All other parameters are settings of the session."""
+_OPTION_PATTERN: Final = re.compile(r"\s*(?:-c\s*|--)([\w.-]+)=((?:\\.|[^\\\s])*)\s*")
+"""Matches one setting in the URL parameter `options`."""
+_PLANNER_SETTINGS: Final = {"seq_page_cost": "0.01", "random_page_cost": "0.01"}
+"""These costs make the query planner choose the index that reads the fewest rows. With the usual costs, it prefers to
+read many times as many rows if they probably lie together on the disk."""
 
 
 class PostgresServer:
@@ -142,7 +144,10 @@ class PostgresServer:
     def __init__(self, dsn: str, password: Password) -> None:
         self._dsn, settings = separated(dsn)
         self._files = dict(parse_qsl(self._dsn.partition("?")[2]))
-        values = ", ".join(f"({_quoted(name)}, {_quoted(value)})" for name, value in (_PLANS | settings).items())
+        values = ", ".join(
+            f"({_quote_literal(name)}, {_quote_literal(value)})"
+            for name, value in (_PLANNER_SETTINGS | settings).items()
+        )
         self._settings = f"FROM (VALUES {values}) AS setting (name, value)"
         self._password = password
         self.pooled = False
@@ -155,22 +160,22 @@ class PostgresServer:
 
     async def connect(self) -> Connection:
         if not self.pooled:
-            connection = await self._connection()
-            # A pooler doesn't pass on the id of the server's process.
+            connection = await self._open_connection()
+            # This condition only holds on a direct connection, because a pooler hides the id of the server's process.
             direct = f"WHERE pg_backend_pid() = {connection.get_server_pid()}"
             try:
-                done = await connection.execute(f"SELECT set_config(name, value, false) {self._settings} {direct}")
+                status = await connection.execute(f"SELECT set_config(name, value, false) {self._settings} {direct}")
             except BaseException:
                 connection.terminate()
                 raise
-            if done != "SELECT 0":
+            if status != "SELECT 0":
                 return connection
             connection.terminate()
             self.pooled = True
-        return await self._connection(statement_cache_size=0)
+        return await self._open_connection(statement_cache_size=0)
 
-    async def _connection(self, **options: int) -> Connection:
-        # asyncpg's errors don't name the file, and it would wait for one that hangs in the event loop.
+    async def _open_connection(self, **options: int) -> Connection:
+        # Check the files first: asyncpg's errors don't name the file, and a hanging file would block the event loop.
         await asyncio.to_thread(load_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
         password = await asyncio.to_thread(self._password)
         return await asyncpg.connect(
@@ -179,29 +184,29 @@ class PostgresServer:
 
 
 def separated(dsn: str) -> tuple[str, dict[str, str]]:
-    """Return a URL without the settings of the session, and these."""
+    """Split a URL into the URL without the session's settings, and these settings."""
     address, _, query = dsn.partition("?")
     parameters = parse_qsl(query, keep_blank_values=True)
-    settings = {name: value for name, value in parameters if name not in _OF_CONNECTION}
+    settings = {name: value for name, value in parameters if name not in _CONNECTION_PARAMETERS}
     kept: list[tuple[str, str]] = []
     for name, value in parameters:
         if name == "options":
-            for setting, text in _OPTION.findall(value):
+            for setting, text in _OPTION_PATTERN.findall(value):
                 settings[setting.replace("-", "_")] = re.sub(r"\\(.)", r"\1", text)
-            value = _OPTION.sub(" ", value).strip()  # some providers expect other things there
-        if value and name in _OF_CONNECTION:
+            value = _OPTION_PATTERN.sub(" ", value).strip()  # some providers expect other things there
+        if value and name in _CONNECTION_PARAMETERS:
             kept.append((name, value))
     return f"{address}?{urlencode(kept)}" if kept else address, settings
 
 
-def _quoted(text: str) -> str:
+def _quote_literal(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
 # ---- The history in PostgreSQL.
 
-_LOCK: Final = "SELECT pg_advisory_xact_lock(hashtext('dkron history'), hashtext(current_schema()))"
-_AWAY: Final = (
+_WRITE_LOCK_SQL: Final = "SELECT pg_advisory_xact_lock(hashtext('dkron history'), hashtext(current_schema()))"
+_UNAVAILABLE_ERRORS: Final = (
     OSError,
     TimeoutError,
     asyncpg.PostgresConnectionError,
@@ -209,7 +214,7 @@ _AWAY: Final = (
     asyncpg.TooManyConnectionsError,
     asyncpg.ReadOnlySQLTransactionError,  # another server may be the primary by now
 )
-_CLOSED: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
+_CLOSED_ERRORS: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
 
 
 class PostgresHistory(ServerHistory[Connection]):
@@ -230,8 +235,8 @@ class PostgresHistory(ServerHistory[Connection]):
     async def _migrate(self, connection: Connection) -> None:
         await connection.execute(self._server.begin)
         if await missing(connection):
-            # Another server may be making the same changes. This transaction has noted which tables are missing, and
-            # does not always see new ones, so a new one looks again.
+            # Another server may be making the same changes, so take the lock and check again. That needs a new
+            # transaction, because this one has cached which tables are missing and may not see new tables.
             await connection.execute("ROLLBACK")
             await self._begin(connection)
             for change in await missing(connection):
@@ -252,7 +257,7 @@ class PostgresHistory(ServerHistory[Connection]):
         return PostgresTables(PostgresConnection(connection), indexed=self._indexed)
 
     async def _begin(self, connection: Connection) -> None:
-        await connection.execute(f"{self._server.begin}; {_LOCK}")
+        await connection.execute(f"{self._server.begin}; {_WRITE_LOCK_SQL}")
 
     async def _commit(self, connection: Connection) -> None:
         await connection.execute("COMMIT")
@@ -266,7 +271,7 @@ class PostgresHistory(ServerHistory[Connection]):
                 return HistoryError(f"can't open the history in PostgreSQL: {error}")
             case ValueError() if isinstance(error, asyncpg.InterfaceError):  # a parameter that PostgreSQL can't hold
                 return error
-            case _ if isinstance(error, _AWAY + _CLOSED):
+            case _ if isinstance(error, _UNAVAILABLE_ERRORS + _CLOSED_ERRORS):
                 return HistoryAway(message)
             case asyncpg.PostgresError():
                 return HistoryError(message)

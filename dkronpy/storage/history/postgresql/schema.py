@@ -1,4 +1,4 @@
-"""The schema of a history in PostgreSQL, and its migrations."""
+"""The schema of a history in PostgreSQL, and its migrations. `sqlite/schema.py` explains the tables and columns."""
 
 from __future__ import annotations
 
@@ -63,7 +63,8 @@ EXTERNAL_RUN: Final = """
         UNIQUE (id, job, grp, attempt, node)
     );
 """
-"""Created where it is missing, like the view `runs`: see `ADDED` in `sqlite/schema.py`."""
+"""This table, the audit table and the view `runs` are created whenever they are missing. They don't raise the schema
+version, so that older releases can still open the database."""
 
 ACT: Final = """
     CREATE TABLE act (
@@ -79,10 +80,9 @@ ACT: Final = """
     CREATE INDEX act_by_who ON act (who, id);
     CREATE INDEX act_by_action ON act (action, id);
 """
-"""Created where it is missing."""
 
 VERSION_KEY: Final = "ALTER TABLE dkron_history ADD PRIMARY KEY (version)"
-"""For tables that version 0.1.0 created."""
+"""Release 0.1.0 created this table without a primary key."""
 
 EXECUTION_KEY: Final = """
     ALTER TABLE execution ADD PRIMARY KEY (job, grp, attempt, node);
@@ -92,21 +92,21 @@ EXECUTION_KEY: Final = """
         END IF;
     END $$;
 """
-"""Replaces the index `by_key`. Servers before version 13 keep it: they would sort all executions of a job for each
-page."""
+"""The primary key replaces the index `by_key`. PostgreSQL before version 13 keeps that index, because it would
+otherwise sort all executions of a job for each page."""
 
 
-# ---- The view `runs` in PostgreSQL, for people's own queries.
+# ---- The view `runs` in PostgreSQL, for users' own queries.
 
 
-def _time(ns: str) -> str:
+def _time_sql(ns: str) -> str:
     return f"to_timestamp({ns} / 1e9)"
 
 
-_DOCUMENT: Final = r"replace(convert_from(record, 'UTF8'), '\u0000', '\ufffd')::json"
-"""PostgreSQL has no texts with NUL, not even in fields that a query does not use."""
-_STARTED: Final = "(doc ->> 'started')::bigint"
-_FINISHED: Final = "(doc ->> 'finished')::bigint"
+_RECORD_JSON_SQL: Final = r"replace(convert_from(record, 'UTF8'), '\u0000', '\ufffd')::json"
+"""NUL is replaced, because PostgreSQL rejects it in JSON, even in fields that a query does not use."""
+_STARTED_NS: Final = "(doc ->> 'started')::bigint"
+_FINISHED_NS: Final = "(doc ->> 'finished')::bigint"
 
 RUNS: Final = f"""
 -- An output may contain any bytes, and begin in the middle of a character if its beginning was dropped.
@@ -127,27 +127,28 @@ CREATE VIEW runs AS SELECT
     node,
     state,
     coalesce(doc #>> '{{origin,type}}', doc ->> 'trigger', 'schedule') AS trigger_type,
-    {_time("grp")} AS due,
-    {_time(_STARTED)} AS started,
-    {_time(_FINISHED)} AS finished,
+    {_time_sql("grp")} AS due,
+    {_time_sql(_STARTED_NS)} AS started,
+    {_time_sql(_FINISHED_NS)} AS finished,
     (doc ->> 'exit_code')::bigint AS exit_code,
     CASE WHEN attempt = 1 AND doc ->> 'trigger' IS NULL
-        THEN (greatest({_STARTED} - coalesce((doc ->> 'fire')::bigint, grp), 0) / 1e9)::double precision END AS delay,
-    (({_FINISHED} - {_STARTED}) / 1e9)::double precision AS duration,
+        THEN (greatest({_STARTED_NS} - coalesce((doc ->> 'fire')::bigint, grp), 0) / 1e9)::double precision
+        END AS delay,
+    (({_FINISHED_NS} - {_STARTED_NS}) / 1e9)::double precision AS duration,
     coalesce(doc ->> 'reported', '') AS external_id,
     (SELECT dkron_text(string_agg(data, '' ORDER BY start)) FROM output AS piece
         WHERE piece.job = e.job AND piece.grp = e.grp AND piece.attempt = e.attempt AND piece.node = e.node
         AND start >= (SELECT max(start) - 1000000 FROM output AS last
             WHERE last.job = e.job AND last.grp = e.grp AND last.attempt = e.attempt AND last.node = e.node)
     ) AS output
-FROM (SELECT *, {_DOCUMENT} AS doc FROM execution) AS e;
+FROM (SELECT *, {_RECORD_JSON_SQL} AS doc FROM execution) AS e;
 """
 
 
 # ---- The index for searches by text in PostgreSQL: see `sql/indexed_tables.py`.
 
 
-def _empty_blocks_on(name: str, change: str) -> str:
+def _invalidation_trigger(name: str, change: str) -> str:
     return f"""
     CREATE TRIGGER {name} AFTER {change} REFERENCING NEW TABLE AS changed
         FOR EACH STATEMENT EXECUTE FUNCTION dkron_empty_words();
@@ -168,16 +169,16 @@ WORDS: Final = f"""
         END IF;
         RETURN NULL;
     END $$;
-    {_empty_blocks_on("late_execution", "INSERT ON execution")}
-    {_empty_blocks_on("late_output", "INSERT ON output")}
-    {_empty_blocks_on("longer_output", "UPDATE ON output")}
+    {_invalidation_trigger("late_execution", "INSERT ON execution")}
+    {_invalidation_trigger("late_output", "INSERT ON output")}
+    {_invalidation_trigger("longer_output", "UPDATE ON output")}
 """
 NO_INDEX: Final = "searches by text in the history have no index, because the database rejects it: %s"
 
 
 # ---- Brings the tables of a history in PostgreSQL up to date.
 
-_HELD: Final = """SELECT
+_INSPECT_SCHEMA_SQL: Final = """SELECT
     current_setting('server_encoding'),
     current_schema() IS NOT NULL,
     to_regclass('dkron_history') IS NOT NULL,
@@ -191,39 +192,39 @@ _HELD: Final = """SELECT
 
 
 class SchemaChange(NamedTuple):
-    """A change of the tables. If `without` is set, the history also works without it, and logs this if the database
-    rejects it."""
+    """A change of the schema. A change with a `warning` is optional: if the database rejects it, that is only
+    logged."""
 
     script: str
-    without: str = ""
+    warning: str = ""
 
     async def make(self, connection: Connection) -> None:
-        """Make the change within the transaction."""
-        if not self.without:
+        """Apply the change within the current transaction."""
+        if not self.warning:
             await connection.execute(self.script)
             return
+        # Without a savepoint, a rejected statement would abort the whole transaction.
         await connection.execute("SAVEPOINT before")
         try:
             await connection.execute(self.script)
         except asyncpg.PostgresError as error:
             await connection.execute("ROLLBACK TO before")
-            log.warning(self.without, error)
+            log.warning(self.warning, error)
 
 
 async def missing(connection: Connection) -> list[SchemaChange]:
-    """Return the changes that the tables lack. Raises HistoryError if the database can't hold a history, or holds a
-    newer one."""
-    (stored,) = await connection.fetch(_HELD)
-    encoding, schema, ours, executions, external_run, act, runs, words, version_key, execution_key = stored
+    """Return the changes that the schema lacks. Raises HistoryError if the database is unsuitable or too new."""
+    (stored,) = await connection.fetch(_INSPECT_SCHEMA_SQL)
+    encoding, schema, is_ours, executions, external_run, audit, view, words, version_key, execution_key = stored
     if encoding != "UTF8":
         raise HistoryError(f"the history's database has the encoding {encoding}: create it with ENCODING 'UTF8'")
     if not schema:
         raise HistoryError("the history's schema does not exist: create it (CREATE SCHEMA), or check search_path")
-    if executions and not ours:
+    if executions and not is_ours:
         raise HistoryError("the history's database belongs to another program: name an empty one")
     changes: list[SchemaChange] = []
     version = 0
-    if ours:
+    if is_ours:
         ((version,),) = await connection.fetch("SELECT version FROM dkron_history")
     else:
         changes.append(SchemaChange("CREATE TABLE dkron_history (version integer PRIMARY KEY)"))
@@ -233,13 +234,13 @@ async def missing(connection: Connection) -> list[SchemaChange]:
         changes.append(SchemaChange(f"UPDATE dkron_history SET version = {len(MIGRATIONS)}"))
     if not external_run:
         changes.append(SchemaChange(EXTERNAL_RUN))
-    if not act:
+    if not audit:
         changes.append(SchemaChange(ACT))
-    if ours and not version_key:
+    if is_ours and not version_key:
         changes.append(SchemaChange(VERSION_KEY, NO_KEY))
     if not execution_key:
         changes.append(SchemaChange(EXECUTION_KEY, NO_KEY))
-    if not runs:
+    if not view:
         changes.append(SchemaChange(RUNS, NO_VIEW))
     if not words:
         changes.append(SchemaChange(WORDS, NO_INDEX))

@@ -1,11 +1,12 @@
-"""A history's tables in SQL with an index for searches by text: the words in the outputs of consecutive runs.
+"""Adds an index for text searches in job output to a history's SQL tables.
 
-A block is all runs whose group lies above that of the older block and not above its own `upto`. Its row in the table
-`output_words` holds each word of their outputs once, so one look at a block replaces a look at each of its runs. A text
-that the words rule out is in none of the outputs. The runs of other blocks are searched themselves, and so are runs
-newer than all blocks.
+Runs are ordered by their id (`grp`), and divided into blocks. A block has the runs with ids above the previous block's
+`upto` and up to its own `upto`. Its row in the table `output_words` holds each word of their outputs once. A search
+skips the blocks that lack a word of the text, and scans the outputs of all other blocks and of runs newer than all
+blocks.
 
-Triggers empty a block's row when an output in it changes, whichever release writes. The row is filled again later."""
+When an output changes, a trigger invalidates its block by setting `data` to NULL. That works even if an older release
+writes. The block is rebuilt later. Empty `data` marks a block whose outputs are too large to index."""
 
 from __future__ import annotations
 
@@ -25,25 +26,22 @@ if TYPE_CHECKING:
     from dkronpy.storage.history.sql.statements import Rows, Span, SqlConnection
 
 BLOCK: Final = 256
-"""The least number of runs in a new block."""
 STEP: Final = 8 * BLOCK
-"""Runs that one transaction indexes."""
 AT_ONCE: Final = 256
-"""Blocks that one search looks at."""
-_MOST: Final = 1000
-"""The most bytes of words for each run of a block: to look at more takes as long as to look at the runs."""
-_CONDITIONS: Final = 3
-"""Words of a text to look for: the longest ones rule out the most."""
-_LARGE: Final = 4096
-"""The average size (bytes) of pieces of output above which a block is not indexed."""
-_ROW: Final[Columns] = {"upto": int, "data": bytes}
+_MAX_WORD_BYTES_PER_RUN: Final = 1000
+"""A block with more is not indexed, because searching its words would take as long as searching its outputs."""
+_MAX_SEARCH_WORDS: Final = 3
+"""Only this many words of a text are looked up. The longest words rule out the most blocks."""
+_MAX_AVERAGE_PIECE_BYTES: Final = 4096
+"""A block is not indexed if its stored pieces of output are larger than this on average."""
+_BLOCK_COLUMNS: Final[Columns] = {"upto": int, "data": bytes}
 
 
 class IndexedTables(SqlTables):
-    """`indexed` tells whether the database has the index."""
+    """SQL tables with the text search index. `indexed` is false if the database did not allow creating the index."""
 
     in_words: ClassVar[str]
-    """The condition that the column `data`, which is long, contains the bytes `:text`."""
+    """The SQL condition that a block's words, in the column `data`, contain the bytes `:text`."""
 
     def __init__(self, sql: SqlConnection, *, indexed: bool = True) -> None:
         super().__init__(sql)
@@ -52,7 +50,7 @@ class IndexedTables(SqlTables):
     async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
         if not self.indexed:
             return await super().spans(text, since, until)
-        parts = word_parts(self._sql.searchable(text))[:_CONDITIONS]
+        parts = word_parts(self._sql.searchable(text))[:_MAX_SEARCH_WORDS]
         condition = self._sql.contains_any_case if text.any_case else self.in_words
         contains = " AND ".join(condition.replace(":text", f":part{n}") for n in range(len(parts)))
         rows = await self._sql.fetch(
@@ -70,24 +68,25 @@ class IndexedTables(SqlTables):
         return possible_spans(blocks, last, until), last
 
     async def index(self, done: Indexed) -> tuple[Indexed, bool]:
-        """Fill emptied blocks first, then make blocks for new runs, and join old ones that have lost their runs."""
+        """Rebuild invalidated blocks first. Then build blocks for new runs, and merge blocks whose runs were
+        deleted."""
         if not self.indexed:
             return done, False
-        emptied = await self._first("min(upto)", "data IS NULL AND upto > :place", done.filled)
-        if emptied is not None:
-            above = await self._first("max(upto)", "upto < :place", emptied)
-            filled = await self._make(above, emptied, await self._oldest(above, emptied))
+        invalidated = await self._find_block("min(upto)", "data IS NULL AND upto > :position", done.filled)
+        if invalidated is not None:
+            above = await self._find_block("max(upto)", "upto < :position", invalidated)
+            filled = await self._build_blocks(above, invalidated, await self._oldest_runs(above, invalidated))
             return done._replace(filled=filled), True
-        newest = await self._first("max(upto)", "upto > :place", LOWEST)
-        runs = await self._oldest(newest, HIGHEST)
+        newest = await self._find_block("max(upto)", "upto > :position", LOWEST)
+        runs = await self._oldest_runs(newest, HIGHEST)
         more = len(runs) == STEP
         if more:
-            await self._make(newest, HIGHEST, runs)
-        return Indexed(swept=await self._sweep(done.swept)), more
+            await self._build_blocks(newest, HIGHEST, runs)
+        return Indexed(swept=await self._merge_sparse_blocks(done.swept)), more
 
     async def empty_blocks(self, groups: Collection[int]) -> None:
-        """Empty the blocks that new executions belong to."""
-        newest = await self._first("max(upto)", "upto > :place", LOWEST)
+        """Invalidate the blocks that contain these run ids."""
+        newest = await self._find_block("max(upto)", "upto > :position", LOWEST)
         late = {group for group in groups if newest is not None and group <= newest}
         for group in late:
             await self._sql.fetch(
@@ -96,34 +95,34 @@ class IndexedTables(SqlTables):
                 grp=group,
             )
 
-    async def _sweep(self, place: int) -> int:
-        """Join the next blocks from `place` on if they have lost half of their runs. Return where to continue."""
+    async def _merge_sparse_blocks(self, position: int) -> int:
+        """Merge the next blocks from `position` on if half of their runs were deleted. Return where to continue."""
         number = 2 * STEP // BLOCK
         rows = await self._sql.fetch(
-            "SELECT upto FROM output_words WHERE upto >= :place ORDER BY upto LIMIT :limit",
-            place=place,
+            "SELECT upto FROM output_words WHERE upto >= :position ORDER BY upto LIMIT :limit",
+            position=position,
             limit=number + 1,
         )
         if len(rows) <= number:
             return LOWEST
         above, upto = rows[0][0], rows[-1][0]
         left = await self._sql.fetch(
-            f"SELECT count(*) FROM ({self._runs()}) AS runs", above=above, upto=upto, limit=STEP
+            f"SELECT count(*) FROM ({self._runs_sql()}) AS runs", above=above, upto=upto, limit=STEP
         )
         if left[0][0] < STEP:
-            await self._make(above, upto, await self._oldest(above, upto))
+            await self._build_blocks(above, upto, await self._oldest_runs(above, upto))
         return upto
 
-    async def _first(self, column: str, condition: str, place: int) -> int | None:
-        return (await self._sql.fetch(f"SELECT {column} FROM output_words WHERE {condition}", place=place))[0][0]
+    async def _find_block(self, column: str, condition: str, position: int) -> int | None:
+        return (await self._sql.fetch(f"SELECT {column} FROM output_words WHERE {condition}", position=position))[0][0]
 
-    async def _oldest(self, above: int | None, upto: int, limit: int | None = None) -> Rows:
-        """Return the group and job of the oldest runs in (above, upto], `STEP` unless a limit is given."""
+    async def _oldest_runs(self, above: int | None, upto: int, limit: int | None = None) -> Rows:
+        """Return the id and the job of the oldest runs in (above, upto], by default `RUNS_PER_TRANSACTION` of them."""
         return await self._sql.fetch(
-            f"{self._runs()} ORDER BY grp LIMIT :limit", above=_bound(above), upto=upto, limit=limit or STEP
+            f"{self._runs_sql()} ORDER BY grp LIMIT :limit", above=_lower_bound(above), upto=upto, limit=limit or STEP
         )
 
-    def _runs(self) -> str:
+    def _runs_sql(self) -> str:
         """Return the statement that lists the oldest runs of each state in (:above, :upto]."""
         runs = f"SELECT grp, job FROM execution{self._sql.hint('by_state')} WHERE grp > :above AND grp <= :upto"
         return " UNION ALL ".join(
@@ -131,41 +130,52 @@ class IndexedTables(SqlTables):
             for n, state in enumerate(RAN)
         )
 
-    async def _make(self, above: int | None, upto: int, runs: Rows) -> int:
-        """Replace the blocks in (above, upto] by new ones for `runs`, the oldest there. Return where they end."""
-        if len(runs) == STEP:  # the last group may have more runs
+    async def _build_blocks(self, above: int | None, upto: int, runs: Rows) -> int:
+        """Build blocks for `runs`, the oldest runs in (above, upto], in place of the old blocks. Return the last
+        `upto`."""
+        if len(runs) == STEP:
+            # The limit may have cut off rows with the last id. Leave that id out, or if it is the only id, read on.
             last = runs[-1][0]
             upto = max((group for group, _ in runs if group < last), default=last)
-            runs = await self._oldest(above, last, HIGHEST) if upto == last else [r for r in runs if r[0] <= upto]
+            runs = (
+                await self._oldest_runs(above, last, HIGHEST)
+                if upto == last
+                else [run for run in runs if run[0] <= upto]
+            )
         count = max(len(runs) // BLOCK, 1)
         blocks = sorted({*(runs[len(runs) * n // count][0] for n in range(1, count)), upto})
         jobs = {job for _, job in runs}
         # Most outputs are one small piece. Others may be long, or in pieces that have to be joined.
-        small = f"CASE WHEN start = 0 AND length(data) <= {_LARGE} THEN data END"
+        small = f"CASE WHEN start = 0 AND length(data) <= {_MAX_AVERAGE_PIECE_BYTES} THEN data END"
         texts: list[list[bytes | None]] = [[] for _ in blocks]
-        for group, text in await self._outputs(f"output.grp, {small}", jobs, above, upto):
+        for group, text in await self._select_pieces(f"output.grp, {small}", jobs, above, upto):
             texts[bisect_left(blocks, group)].append(text)
-        made: list[tuple[int, bytes]] = []
-        for lower, end, found in zip([above, *blocks], blocks, texts, strict=False):
-            whole = [text for text in found if text is not None]
-            words = words_of(whole) if len(whole) == len(found) else await self._words_of_long(jobs, lower, end)
-            made.append((end, words if len(words) <= _MOST * (len(found) + 1) else b""))
+        block_rows: list[tuple[int, bytes]] = []
+        for lower, end, block_texts in zip([above, *blocks], blocks, texts, strict=False):
+            whole = [text for text in block_texts if text is not None]
+            words = (
+                words_of(whole)
+                if len(whole) == len(block_texts)
+                else await self._extract_words_of_long_outputs(jobs, lower, end)
+            )
+            block_rows.append((end, words if len(words) <= _MAX_WORD_BYTES_PER_RUN * (len(block_texts) + 1) else b""))
         await self._sql.fetch(
-            "DELETE FROM output_words WHERE upto > :above AND upto <= :upto", above=_bound(above), upto=upto
+            "DELETE FROM output_words WHERE upto > :above AND upto <= :upto", above=_lower_bound(above), upto=upto
         )
-        await self._sql.upsert("output_words", _ROW, ("upto",), made)
+        await self._sql.upsert("output_words", _BLOCK_COLUMNS, ("upto",), block_rows)
         return upto
 
-    async def _words_of_long(self, jobs: Collection[str], above: int | None, upto: int) -> bytes:
-        """Return the words in outputs of any length; nothing if they are too long."""
-        sizes = await self._outputs("length(data)", jobs, above, upto)
-        if sum(size for (size,) in sizes) > _LARGE * len(sizes):
+    async def _extract_words_of_long_outputs(self, jobs: Collection[str], above: int | None, upto: int) -> bytes:
+        """Return the words of outputs that are long or have several pieces, or nothing if they are too long to
+        index."""
+        sizes = await self._select_pieces("length(data)", jobs, above, upto)
+        if sum(size for (size,) in sizes) > _MAX_AVERAGE_PIECE_BYTES * len(sizes):
             return b""
         columns = "output.job, output.grp, output.attempt, output.node, start, data"
-        outputs = by_output(await self._outputs(columns, jobs, above, upto)).values()
+        outputs = by_output(await self._select_pieces(columns, jobs, above, upto)).values()
         return words_of(text for output in outputs for _, text in joined(output, 0, HIGHEST))
 
-    async def _outputs(self, columns: str, jobs: Collection[str], above: int | None, upto: int) -> Rows:
+    async def _select_pieces(self, columns: str, jobs: Collection[str], above: int | None, upto: int) -> Rows:
         """Select `columns` from the pieces of the jobs' outputs in (above, upto]."""
         if not jobs:
             return []
@@ -174,10 +184,10 @@ class IndexedTables(SqlTables):
             f"SELECT {columns} FROM {source} {self._sql.join} output ON output.job = wanted.job "
             "AND output.grp > :above AND output.grp <= :upto",
             **parameters,
-            above=_bound(above),
+            above=_lower_bound(above),
             upto=upto,
         )
 
 
-def _bound(above: int | None) -> int:
+def _lower_bound(above: int | None) -> int:
     return LOWEST if above is None else above

@@ -1,4 +1,5 @@
-"""SQL that all dialects share: connections, acts, pages and searches."""
+"""Builds the SQL that the history uses in all dialects: for the audit log, pages of executions and text searches. The
+column `grp` is an execution's group, which is the id of its run and also a time."""
 
 from __future__ import annotations
 
@@ -17,7 +18,9 @@ from dkronpy.storage.history.rules import ENDED, bounds, parts_of
 from dkronpy.storage.history.text import Needle
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
+
+    from dkronpy.storage.history.contract import Position, Query
 
 # ---- A connection to an SQL database, and the differences in its dialect.
 
@@ -27,14 +30,14 @@ Columns = Mapping[str, type[int] | type[str] | type[bytes]]
 Rows = Sequence[Sequence[Any]]
 
 NAMED: Final = re.compile(r":([a-z_]+\d*)")
-"""A parameter in a statement, such as `:job`."""
+"""Matches a parameter in a statement, such as `:job`."""
 
 
 class SqlConnection(ABC):
-    """The defaults are those of SQLite and PostgreSQL."""
+    """A connection together with its SQL dialect. The defaults suit SQLite and PostgreSQL."""
 
     join: ClassVar = "JOIN"
-    """The join that looks up a table's rows for each row of `wanted`, one after another."""
+    """The kind of join that looks up a table's rows for each row on the left side, instead of scanning the table."""
     merges_ranges: ClassVar = False
     """Whether the database merges a union of ordered ranges without reading them to the end."""
     on_conflict: ClassVar = "ON CONFLICT ({key}) DO UPDATE SET"
@@ -43,13 +46,12 @@ class SqlConnection(ABC):
     contains: ClassVar[str]
     """The condition that the column `data` contains the bytes `:text`."""
     contains_any_case: ClassVar[str]
-    """The same for a `:text` in lower case, whatever the case of `data`."""
+    """The condition that `data`, in any case, contains the lower-case bytes `:text`."""
     appended: ClassVar = "data || :data"
     """The bytes of the column `data` followed by `:data`."""
 
     def hint(self, index: str | None) -> str:
         """Return what to add to a table's name to force the use of `index` (None: the primary key)."""
-        del index
         return ""
 
     def searchable(self, text: Needle) -> bytes:
@@ -62,7 +64,7 @@ class SqlConnection(ABC):
 
     @abstractmethod
     def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
-        """Return the SQL of a table `wanted` that holds `rows`, to follow FROM, and its parameters."""
+        """Return the SQL and the parameters of an inline table of `rows` for a FROM clause. Its alias is `wanted`."""
 
     @abstractmethod
     def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
@@ -70,8 +72,8 @@ class SqlConnection(ABC):
         parameters."""
 
     @abstractmethod
-    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
-        """Insert rows; `otherwise` is the clause for those whose key exists."""
+    async def insert(self, table: str, columns: Columns, rows: Rows, conflict_clause: str) -> None:
+        """Insert rows. `conflict_clause` says what happens to rows whose key exists."""
 
     @abstractmethod
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
@@ -84,8 +86,8 @@ class SqlConnection(ABC):
             if column not in key:
                 value = self.new_value.format(column=column)
                 changes.append(f"{column} = {table}.{column} + {value}" if add else f"{column} = {value}")
-        otherwise = f"{self.on_conflict.format(key=', '.join(key))} {', '.join(changes)}"
-        await self.insert(table, columns, rows, otherwise)
+        conflict_clause = f"{self.on_conflict.format(key=', '.join(key))} {', '.join(changes)}"
+        await self.insert(table, columns, rows, conflict_clause)
 
 
 class RowByRowConnection(SqlConnection):
@@ -97,21 +99,29 @@ class RowByRowConnection(SqlConnection):
     async def execute_many(self, statement: str, rows: Rows) -> None:
         """Execute a statement for each row, whose values take the place of its placeholders."""
 
-    async def insert(self, table: str, columns: Columns, rows: Rows, otherwise: str) -> None:
+    async def insert(self, table: str, columns: Columns, rows: Rows, conflict_clause: str) -> None:
         values = ", ".join([self.placeholder] * len(columns))
-        await self.execute_many(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({values}) {otherwise}", rows)
+        await self.execute_many(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({values}) {conflict_clause}", rows)
 
     async def delete(self, table: str, columns: Columns, rows: Rows) -> None:
         conditions = " AND ".join(f"{column} = {self.placeholder}" for column in columns)
         await self.execute_many(f"DELETE FROM {table} WHERE {conditions}", rows)
 
 
-# ---- The table of acts in SQL.
+# ---- The audit log, in the table `act`.
 
-_ACT: Final[Columns] = {"id": str, "who": str, "action": str, "kind": str, "name": str, "origin": str, "record": bytes}
-_LONGEST: Final = 250
-"""Characters of a text by which acts are found."""
-_PRUNED: Final = 2000
+_AUDIT_COLUMNS: Final[Columns] = {
+    "id": str,
+    "who": str,
+    "action": str,
+    "kind": str,
+    "name": str,
+    "origin": str,
+    "record": bytes,
+}
+_MAX_INDEXED_CHARS: Final = 250
+"""The searchable columns are cut to this length. The column `record` has the whole event."""
+_MAX_PRUNED_EVENTS: Final = 2000
 
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(AuditEntry).decode
@@ -123,27 +133,23 @@ class SqlAuditLog(AuditLog):
 
     async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         rows = [
-            (id, *map(_short, (act.by, act.action, act.kind, act.name, act.origin)), _encode(act))
-            for id, act in acts.items()
+            (id, *map(_to_indexable, (event.by, event.action, event.kind, event.name, event.origin)), _encode(event))
+            for id, event in acts.items()
         ]
-        await self._sql.upsert("act", _ACT, ("id",), rows)
+        await self._sql.upsert("act", _AUDIT_COLUMNS, ("id",), rows)
 
     async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         conditions, parameters = ["id >= :since"], dict[str, Any](since=query.since, limit=limit)
         if query.before:
             conditions.append("id < :before")
             parameters["before"] = query.before
-        for column, value in (
-            ("who", query.by),
-            ("action", query.action),
-            ("kind", query.kind),
-            ("origin", query.origin),
-        ):
+        exact_columns = {"who": query.by, "action": query.action, "kind": query.kind, "origin": query.origin}
+        for column, value in exact_columns.items():
             if value:
                 conditions.append(f"{column} = :{column}")
-                parameters[column] = _short(value)
+                parameters[column] = _to_indexable(value)
         if query.names:
-            names = {f"name{n}": _short(name) for n, name in enumerate(query.names)}
+            names = {f"name{n}": _to_indexable(name) for n, name in enumerate(query.names)}
             conditions.append(f"name IN ({', '.join(f':{name}' for name in names)})")
             parameters |= names
         if query.allowed is not None:
@@ -151,44 +157,37 @@ class SqlAuditLog(AuditLog):
         rows = await self._sql.fetch(
             f"SELECT id, record FROM act WHERE {' AND '.join(conditions)} ORDER BY id DESC LIMIT :limit", **parameters
         )
-        return [(_text(id), _decode(record)) for id, record in rows]
+        return [(column_text(id), _decode(record)) for id, record in rows]
 
     async def prune(self, before: str) -> None:
         rows = await self._sql.fetch(
-            "SELECT id FROM act WHERE id < :before ORDER BY id LIMIT :limit", before=before, limit=_PRUNED
+            "SELECT id FROM act WHERE id < :before ORDER BY id LIMIT :limit", before=before, limit=_MAX_PRUNED_EVENTS
         )
         if rows:
-            await self._sql.fetch("DELETE FROM act WHERE id <= :last", last=_text(rows[-1][0]))
+            await self._sql.fetch("DELETE FROM act WHERE id <= :last", last=column_text(rows[-1][0]))
 
 
-def _short(text: str) -> str:
-    """Return what every database takes."""
-    return text.replace("\0", "")[:_LONGEST]
+def _to_indexable(text: str) -> str:
+    """Return a text that every database accepts in an indexed column: short and without NUL."""
+    return text.replace("\0", "")[:_MAX_INDEXED_CHARS]
 
 
-def _text(value: str | bytes) -> str:
+def column_text(value: str | bytes) -> str:
+    """Return a column's value as text. MySQL stores texts as bytes."""
     return value.decode() if isinstance(value, bytes) else value
 
 
 # ---- SQL that lists executions in pages, and counts them.
 
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from dkronpy.storage.history.contract import Position, Query
-
-    Statement = tuple[str, Parameters]
+Statement = tuple[str, Parameters]
 
 POSITION = "grp, attempt, node, job"
-"""The columns of a `Position`."""
-_ORDER = "ORDER BY grp DESC, attempt DESC, node, job"
+_ORDER_SQL = "ORDER BY grp DESC, attempt DESC, node, job"
 
 
-def page_statements(
-    sql: SqlConnection, query: Query, after: Position | None, columns: str = f"{POSITION}, record"
-) -> Iterator[Statement]:
-    """Yield statements that together list the executions after a position, in the query's order: all rows of one come
-    before those of the next. Each also takes `:limit`.
+def page_statements(sql: SqlConnection, query: Query, after: Position | None, columns: str) -> Iterator[Statement]:
+    """Yield statements whose rows, one statement after the other, are the executions after a position in the query's
+    order. The caller must add the parameter `:limit`.
 
     The order mixes directions, so the rows after a position are not one range of an index. They are a sequence of
     ranges that share fewer and fewer leading columns with the position, and each gets its own statement.
@@ -199,21 +198,21 @@ def page_statements(
         node = {"after_node": after.node}
         if query.job is None:
             later_job = "grp = :grp AND attempt = :attempt AND node = :after_node AND job > :after_job"
-            yield _page(sql, query, columns, later_job, {**same, **node, "after_job": after.job})
+            yield _range_statement(sql, query, columns, later_job, {**same, **node, "after_job": after.job})
         if query.node is None:
             later_node = "grp = :grp AND attempt = :attempt AND node > :after_node"
-            yield _page(sql, query, columns, later_node, same | node)
-        yield _page(sql, query, columns, "grp = :grp AND attempt < :attempt", same)
+            yield _range_statement(sql, query, columns, later_node, same | node)
+        yield _range_statement(sql, query, columns, "grp = :grp AND attempt < :attempt", same)
     if after is not None:
         until = min(until, after.group - 1)
     if since <= until:
-        yield _page(sql, query, columns, "grp BETWEEN :since AND :until", {"since": since, "until": until})
+        yield _range_statement(sql, query, columns, "grp BETWEEN :since AND :until", {"since": since, "until": until})
 
 
 def count_statement(sql: SqlConnection, query: Query) -> Statement:
     """Return the statement that counts the matching executions, in an index that holds no records."""
-    conditions, parameters = _conditions(sql, query)
-    index = sql.hint(_index(parts_of(query)[0]) or "by_job_state")
+    conditions, parameters = _job_and_node_conditions(sql, query)
+    index = sql.hint(_choose_index(parts_of(query)[0]) or "by_job_state")
     states = query.states
     ranged = query.group is not None or query.since is not None or query.until is not None
     if ranged:
@@ -222,14 +221,14 @@ def count_statement(sql: SqlConnection, query: Query) -> Statement:
     if states is None and (ranged or query.jobs is not None):
         states = frozenset(State)  # in the index, the state comes before the group
     if states is not None:
-        conditions.append(_in_states(states))
+        conditions.append(in_states(states))
     if not conditions:
         return "SELECT count(*) FROM execution", parameters
     return f"SELECT count(*) FROM execution{index} WHERE {' AND '.join(conditions)}", parameters
 
 
-def _conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list[str], Parameters]:
-    """Return the conditions on the job and the node. `number` distinguishes the jobs of several parts."""
+def _job_and_node_conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list[str], Parameters]:
+    """Return the conditions on the job and the node. `number` makes the job's parameter unique within a union."""
     conditions: list[str] = []
     parameters: Parameters = {}
     if query.job is not None:
@@ -239,50 +238,51 @@ def _conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list
         conditions.append("node = :node")
         parameters["node"] = query.node
     if query.jobs is not None:
-        among, names = sql.one_of("job", query.jobs)
-        conditions.append(among)
+        job_condition, names = sql.one_of("job", query.jobs)
+        conditions.append(job_condition)
         parameters |= names
     return conditions, parameters
 
 
-def _in_states(states: Collection[State]) -> str:
+def in_states(states: Collection[State]) -> str:
     return "state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")"
 
 
-def _index(query: Query) -> str | None:
+def _choose_index(query: Query) -> str | None:
     """Return the index to use; None for the primary key. Without statistics, planners prefer the primary key's range to
     an index with more equalities."""
     if query.node is not None:
         return "by_node" if query.job is None else "by_job_node"
     if query.job is None:
         return "by_state"
-    most = query.states is None or query.states.issuperset(ENDED)  # fires that did not run are merged, so they are few
-    return None if most else "by_job_state"
+    # Records of skipped and missed fires are few, because they are merged. Leaving only them out needs no state index.
+    matches_most_rows = query.states is None or query.states.issuperset(ENDED)
+    return None if matches_most_rows else "by_job_state"
 
 
-def _page(sql: SqlConnection, query: Query, columns: str, range_: str, parameters: Parameters) -> Statement:
+def _range_statement(sql: SqlConnection, query: Query, columns: str, range_: str, parameters: Parameters) -> Statement:
     """Return the statement that lists the matching executions in one range.
 
     Every index except the primary key has the state before the columns of the order, so each state is a range of its
-    own. SQLite merges these ranges without sorting and stops at the limit. In other databases, each is limited."""
+    own. SQLite merges these ranges without sorting and stops at the limit. Other databases limit each range."""
     selects: list[str] = []
     values = dict(parameters)
     for number, part in enumerate(parts_of(query)):
-        general, named = _conditions(sql, part, number)
+        common_conditions, named = _job_and_node_conditions(sql, part, number)
         values |= named
-        index = _index(part)
+        index = _choose_index(part)
         hint = "" if index is None else sql.hint(index)
         if index is None and part.states is not None:
-            general.append(_in_states(part.states))
+            common_conditions.append(in_states(part.states))
         for state in sorted(part.states or State) if index else [None]:
-            conditions = [*general, *([f"state = '{state}'"] if state else []), range_]
+            conditions = [*common_conditions, *([f"state = '{state}'"] if state else []), range_]
             selects.append(f"SELECT {columns} FROM execution{hint} WHERE {' AND '.join(conditions)}")
     if len(selects) > 1 and not sql.merges_ranges:
-        selects = [f"SELECT * FROM ({text} {_ORDER} LIMIT :limit) AS s{n}" for n, text in enumerate(selects)]
-    return f"{' UNION ALL '.join(selects)} {_ORDER} LIMIT :limit", values
+        selects = [f"SELECT * FROM ({text} {_ORDER_SQL} LIMIT :limit) AS s{n}" for n, text in enumerate(selects)]
+    return f"{' UNION ALL '.join(selects)} {_ORDER_SQL} LIMIT :limit", values
 
 
-# ---- What an index of the words in outputs can say about a text.
+# ---- Helpers for the text search index (see `sql/indexed_tables.py`).
 
 Span = tuple[int, int]
 """The first and last group of consecutive runs."""
@@ -294,7 +294,8 @@ def words_of(outputs: Iterable[bytes]) -> bytes:
 
 
 def word_parts(text: bytes) -> list[bytes]:
-    """Return what the `words_of` outputs contain if one of the outputs contains `text`, the longest part first."""
+    """Return the fragments that `extract_words` must produce for an output that contains `text`, longest first."""
+    # The text may begin or end inside a word. The dots stand for the rest of that word, and are cut off again.
     parts = [b" %b " % word for word in (b".%b." % text).split()]
     parts[0] = parts[0][2:]
     parts[-1] = parts[-1][:-2]
@@ -302,9 +303,8 @@ def word_parts(text: bytes) -> list[bytes]:
 
 
 def possible_spans(blocks: Sequence[tuple[int, bool]], above: int, until: int) -> list[Span]:
-    """Return the spans among the groups > `above` and <= `until` whose runs may match, newest first.
-
-    `blocks` are (upto, whether its runs may match), newest first. Groups above the first one may match, too."""
+    """Return the spans of groups in (above, until] whose runs may match a search, newest first. Each of `blocks` is
+    (its last group, whether its runs may match), newest first. Groups newer than all blocks may always match."""
     spans: list[Span] = []
     for (upto, match), (lower, _) in pairwise([(until, True), *blocks, (above, False)]):
         first, last = max(lower, above) + 1, min(upto, until)

@@ -1,4 +1,5 @@
-"""A history's tables in a database that speaks SQL."""
+"""Implements `Tables`, the database operations of a history, in SQL. `sqlite/schema.py` explains the tables and their
+columns. A group is the id of a run, and a piece is one stored part of an execution's output."""
 
 from __future__ import annotations
 
@@ -9,10 +10,18 @@ import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.model.runs.figures import JobFigures
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, Position
 from dkronpy.storage.history.rules import ENDED, IDLE, bounds, ended, newest_first
-from dkronpy.storage.history.sql.statements import POSITION, Columns, SqlAuditLog, count_statement, page_statements
+from dkronpy.storage.history.sql.statements import (
+    POSITION,
+    Columns,
+    SqlAuditLog,
+    column_text,
+    count_statement,
+    in_states,
+    page_statements,
+)
 from dkronpy.storage.history.tables import DayChange, Extent, Key, Piece, Tables
 from dkronpy.storage.history.text import Needle
 
@@ -25,25 +34,25 @@ if TYPE_CHECKING:
 KEY: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
 EXECUTION: Final[Columns] = {**KEY, "state": str, "ended": int, "size": int, "record": bytes}
 EXTERNAL_RUN: Final[Columns] = {**KEY, "id": str}
-"""The ids that runs have in the system that ran them. Most runs have none, and no row."""
+"""This table has the ids that external runs have in the system that ran them. Other runs have no row."""
 OUTPUT: Final[Columns] = {**KEY, "start": int, "data": bytes}
-_DAY: Final[Columns] = {"date": str, "success": int, "failed": int}
-_JOB: Final[Columns] = {"job": str, "folded": int}
-_FIGURES: Final[Columns] = {"job": str, "record": bytes}
+_DAY_COLUMNS: Final[Columns] = {"date": str, "success": int, "failed": int}
+_JOB_COLUMNS: Final[Columns] = {"job": str, "folded": int}
+_STATISTICS_COLUMNS: Final[Columns] = {"job": str, "record": bytes}
 
-_KEY_COLUMNS: Final = ", ".join(KEY)
-_KEY_IS: Final = " AND ".join(f"{column} = :{column}" for column in KEY)
-_EXAMINED: Final = 2000
-"""Executions whose output one search examines."""
-_SPANS: Final = 100
-"""Spans of groups in which one search examines executions."""
-_SMALL: Final = 32_768
-"""Bytes up to which the database searches a piece itself: `_EXAMINED` of them take it little time."""
+_KEY_LIST_SQL: Final = ", ".join(KEY)
+_IS_KEY_SQL: Final = " AND ".join(f"{column} = :{column}" for column in KEY)
+_MAX_SCANNED_EXECUTIONS: Final = 2000
+"""The number of executions whose output one call of a text search scans."""
+_MAX_SCANNED_SPANS: Final = 100
+"""The number of ranges of groups that one call of a text search scans."""
+_MAX_SEARCHED_PIECE_BYTES: Final = 32_768
+"""The database itself searches pieces up to this size, which is fast even for a full scan."""
 
 _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(Execution).decode
-_pack_figures: Final = msgspec.msgpack.Encoder().encode
-_unpack_figures: Final = msgspec.msgpack.Decoder(JobFigures).decode
+_encode_statistics: Final = msgspec.msgpack.Encoder().encode
+_decode_statistics: Final = msgspec.msgpack.Decoder(JobFigures).decode
 
 
 def same_key(table: str, other: str = "wanted") -> str:
@@ -51,13 +60,13 @@ def same_key(table: str, other: str = "wanted") -> str:
     return " AND ".join(f"{table}.{column} = {other}.{column}" for column in KEY)
 
 
-_LAST_START: Final = f"(SELECT max(last.start) FROM output AS last WHERE {same_key('last')})"
-# Pieces do not overlap. So of those that begin at or before a place, only the last one can reach beyond it.
-_WITHIN: Final = (
-    f"FROM output WHERE {_KEY_IS} AND start < :stop "
-    f"AND start >= coalesce((SELECT max(start) FROM output WHERE {_KEY_IS} AND start <= :begin), 0) ORDER BY start"
+_LAST_START_SQL: Final = f"(SELECT max(last.start) FROM output AS last WHERE {same_key('last')})"
+# Pieces do not overlap. So of the pieces that begin at or before an offset, only the last can reach beyond it.
+_OVERLAP_SQL: Final = (
+    f"FROM output WHERE {_IS_KEY_SQL} AND start < :stop "
+    f"AND start >= coalesce((SELECT max(start) FROM output WHERE {_IS_KEY_SQL} AND start <= :begin), 0) ORDER BY start"
 )
-_TAIL_START: Final = (
+_TAIL_START_SQL: Final = (
     f"coalesce((SELECT max(last.start) FROM output AS last WHERE {same_key('last')} "
     "AND last.start <= wanted.begin_at), 0)"
 )
@@ -69,12 +78,12 @@ class SqlTables(Tables):
         self.acts = SqlAuditLog(sql)
 
     async def _look_up(
-        self, columns: str, table: str, wanted: Columns, rows: Collection[Sequence[Any]], where: str = ""
+        self, columns: str, table: str, row_columns: Columns, rows: Collection[Sequence[Any]], where: str = ""
     ) -> Rows:
-        """Select `columns` from the rows of `table` that match one of `rows` in their key. Columns of `wanted` that are
-        not part of the key are only for `where`."""
-        source, parameters = self._sql.wanted(wanted, list(rows))
-        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in wanted if column in KEY)
+        """Select `columns` from the rows of `table` whose key matches one of `rows`. `row_columns` describes `rows`.
+        Its columns that are not part of the key are only there for use in `where`."""
+        source, parameters = self._sql.wanted(row_columns, list(rows))
+        same = " AND ".join(f"{table}.{column} = wanted.{column}" for column in row_columns if column in KEY)
         return await self._sql.fetch(
             f"SELECT {columns} FROM {source} {self._sql.join} {table} ON {same}{where}", **parameters
         )
@@ -105,7 +114,7 @@ class SqlTables(Tables):
         dates = sorted({date for date, _ in added if added[date, 0] or added[date, 1]})
         if dates:
             rows = [(date, added[date, 0], added[date, 1]) for date in dates]
-            await self._sql.upsert("day", _DAY, ("date",), rows, add=True)
+            await self._sql.upsert("day", _DAY_COLUMNS, ("date",), rows, add=True)
         if executions:
             await self._sql.upsert("execution", EXECUTION, tuple(KEY), execution_rows(executions))
             await self._put_external(executions)
@@ -121,43 +130,31 @@ class SqlTables(Tables):
             await self._sql.delete("execution", KEY, keys)
             columns = ", ".join(f"external_run.{column}" for column in KEY)
             if external := await self._look_up(columns, "external_run", KEY, keys):
-                await self._sql.delete("external_run", KEY, [_key(row) for row in external])
+                await self._sql.delete("external_run", KEY, [_key_from_row(row) for row in external])
 
     async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
         page: list[Execution] = []
         if _matches_nothing(query):
             return page
-        if query.jobs is not None:
-            return await self._page_of_some(query, after, limit)
-        for statement, parameters in page_statements(self._sql, query, after):
+        columns = f"{POSITION}, record" if query.jobs is None else POSITION
+        for statement, parameters in page_statements(self._sql, query, after, columns):
+            if query.jobs is not None:
+                # Many executions of other jobs may lie in between, so pick keys from an index before reading records.
+                join = f"{self._sql.join} execution ON {same_key('execution', 'seen')}"
+                statement = f"WITH seen AS ({statement}) SELECT record FROM seen {join}"
             if len(page) < limit:
                 rows = await self._sql.fetch(statement, **parameters, limit=limit - len(page))
                 page += [_decode(row[-1]) for row in rows]
-        return page
-
-    async def _page_of_some(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
-        """Pick the runs of some jobs in an index, and only then read their records: there may be many others between
-        them."""
-        found: list[Execution] = []
-        for page, parameters in page_statements(self._sql, query, after, POSITION):
-            if len(found) < limit:
-                rows = await self._sql.fetch(
-                    f"WITH seen AS ({page}) SELECT record FROM seen {self._sql.join} execution "
-                    f"ON {same_key('execution', 'seen')}",
-                    **parameters,
-                    limit=limit - len(found),
-                )
-                found += sorted((_decode(row[0]) for row in rows), key=newest_first)
-        return found
+        return page if query.jobs is None else sorted(page, key=newest_first)  # the join loses the order
 
     async def suspects(
         self, query: Query, text: Needle, after: Position | None
     ) -> tuple[list[Execution], Position | None]:
-        """Search in the database, because most outputs are one small piece. Longer outputs are always returned: the
-        caller joins their pieces and searches them."""
-        suspects: list[Execution] = []
+        """Let the database search the outputs that are one small piece, as most are. Longer outputs are always
+        candidates, because only the caller can join their pieces."""
+        candidates: list[Execution] = []
         if _matches_nothing(query):
-            return suspects, None
+            return candidates, None
         since, until = bounds(query)
         spans, rest = [(since, until)], None
         if after is not None:  # most searches end among the first executions, without the index
@@ -165,39 +162,42 @@ class SqlTables(Tables):
             spans, rest = await self.spans(text, since, until)
         examined = 0
         for number, (first, last) in enumerate(spans):
-            if number == _SPANS:
-                return suspects, await self._before_next(query, last)
+            if number == _MAX_SCANNED_SPANS:
+                return candidates, await self._position_before_next(query, last)
             part = msgspec.structs.replace(query, group=None, since=first, until=last)
             for page, parameters in page_statements(self._sql, part, after, POSITION):
-                more, count, ending = await self._examine(page, parameters, text, _EXAMINED - examined)
-                suspects += more
+                more, count, position = await self._scan_page(
+                    page, parameters, text, _MAX_SCANNED_EXECUTIONS - examined
+                )
+                candidates += more
                 examined += count
-                if examined == _EXAMINED:
-                    return suspects, ending
-        return suspects, None if rest is None else await self._before_next(query, rest)
+                if examined == _MAX_SCANNED_EXECUTIONS:
+                    return candidates, position
+        return candidates, None if rest is None else await self._position_before_next(query, rest)
 
-    async def _before_next(self, query: Query, until: int) -> Position | None:
-        """Return the position before the next executions that match, in groups <= `until`; None if there are none. A
-        cursor with `until` itself would tell when another job has run."""
-        page = await self.page(query, _below(until + 1), 1)
-        return _below(page[0].group + 1) if page else None
+    async def _position_before_next(self, query: Query, until: int) -> Position | None:
+        """Return the position just before the next matching execution in a group <= `until`, or None if there is none.
+        A cursor with `until` itself would reveal when a job outside the query has run."""
+        page = await self.page(query, _position_after_group(until + 1), 1)
+        return _position_after_group(page[0].group + 1) if page else None
 
     async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
-        """Return spans of groups in [since, until], newest first. They hold every run whose output may contain `text`,
-        or only those above the second value, if that is not None."""
-        del text
+        """Return the spans of groups in [since, until] whose output may contain `text`, newest first. If only a part of
+        the range was examined, also return the group at which to continue downwards."""
         return [(since, until)], None
 
-    async def _examine(
+    async def _scan_page(
         self, page: str, parameters: Parameters, text: Needle, limit: int
     ) -> tuple[list[Execution], int, Position | None]:
-        """Return the executions on a page whose output may contain `text`, how many the page has, and its last one."""
+        """Search the executions that the statement `page` lists. Return the candidates for `text`, the number of
+        scanned executions and the position of the last scanned execution."""
         contains = self._sql.contains_any_case if text.any_case else self._sql.contains
-        suspicious = f"start > 0 OR length(data) > {_SMALL} OR {contains}"
+        may_match = f"start > 0 OR length(data) > {_MAX_SEARCHED_PIECE_BYTES} OR {contains}"
+        # Rows with 0 in the first column are candidates. One further row has the count and the last position.
         rows = await self._sql.fetch(
             f"WITH seen AS ({page}) SELECT 0 AS examined, seen.grp, seen.attempt, seen.node, seen.job, record "
             f"FROM seen {self._sql.join} execution ON {same_key('execution', 'seen')} WHERE "
-            f"(SELECT max(CASE WHEN {suspicious} THEN 1 ELSE 0 END) FROM output "
+            f"(SELECT max(CASE WHEN {may_match} THEN 1 ELSE 0 END) FROM output "
             f"WHERE {same_key('output', 'seen')}) = 1 "
             f"UNION ALL SELECT (SELECT count(*) FROM seen), {POSITION}, NULL FROM "
             "(SELECT * FROM seen ORDER BY grp, attempt, node DESC, job DESC LIMIT 1) AS ending",
@@ -205,11 +205,11 @@ class SqlTables(Tables):
             limit=limit,
             text=self._sql.searchable(text),
         )
-        examined = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
+        candidates = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
         for count, group, attempt, node, job, _ in rows:
             if count:
-                return examined, count, Position(group, attempt, _text(node), _text(job))
-        return examined, 0, None
+                return candidates, count, Position(group, attempt, column_text(node), column_text(job))
+        return candidates, 0, None
 
     async def count(self, query: Query) -> int:
         if _matches_nothing(query):
@@ -243,68 +243,71 @@ class SqlTables(Tables):
 
     async def last_pieces(self, keys: Collection[Key]) -> dict[Key, Extent]:
         columns = "output.job, output.grp, output.attempt, output.node, start, length(data)"
-        rows = await self._look_up(columns, "output", KEY, keys, f" AND output.start = {_LAST_START}")
-        return {_key(row): Extent(row[4], row[5]) for row in rows}
+        rows = await self._look_up(columns, "output", KEY, keys, f" AND output.start = {_LAST_START_SQL}")
+        return {_key_from_row(row): Extent(row[4], row[5]) for row in rows}
 
     async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
-        rows = await self._sql.fetch(f"SELECT start, length(data) {_WITHIN}", **_named(key), begin=begin, stop=end)
+        rows = await self._sql.fetch(
+            f"SELECT start, length(data) {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
+        )
         return [Extent(*row) for row in rows]
 
     async def pieces(self, key: Key, begin: int, end: int) -> list[Piece]:
-        rows = await self._sql.fetch(f"SELECT start, data {_WITHIN}", **_named(key), begin=begin, stop=end)
+        rows = await self._sql.fetch(
+            f"SELECT start, data {_OVERLAP_SQL}", **_key_parameters(key), begin=begin, stop=end
+        )
         return [(start, bytes(data)) for start, data in rows]
 
-    async def next_start(self, key: Key, place: int) -> int:
-        statement = f"SELECT min(start) FROM output WHERE {_KEY_IS} AND start > :start"
-        return (await self._sql.fetch(statement, **_named(key), start=place))[0][0]
+    async def next_start(self, key: Key, offset: int) -> int:
+        statement = f"SELECT min(start) FROM output WHERE {_IS_KEY_SQL} AND start > :start"
+        return (await self._sql.fetch(statement, **_key_parameters(key), start=offset))[0][0]
 
     async def append(self, key: Key, start: int, data: bytes) -> None:
-        statement = f"UPDATE output SET data = {self._sql.appended} WHERE {_KEY_IS} AND start = :start"
-        await self._sql.fetch(statement, **_named(key), start=start, data=data)
+        statement = f"UPDATE output SET data = {self._sql.appended} WHERE {_IS_KEY_SQL} AND start = :start"
+        await self._sql.fetch(statement, **_key_parameters(key), start=start, data=data)
 
     async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None:
         await self._sql.upsert("output", OUTPUT, (*KEY, "start"), piece_rows(pieces))
 
     async def trim(self, key: Key, kept_from: int) -> None:
-        statement = f"DELETE FROM output WHERE {_KEY_IS} AND start < :kept AND start + length(data) <= :kept"
-        await self._sql.fetch(statement, **_named(key), kept=kept_from)
+        statement = f"DELETE FROM output WHERE {_IS_KEY_SQL} AND start < :kept AND start + length(data) <= :kept"
+        await self._sql.fetch(statement, **_key_parameters(key), kept=kept_from)
 
     async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
         columns = "output.job, output.grp, output.attempt, output.node, start, data"
-        sizes = {key: sum(extent) for key, extent in (await self.last_pieces(lengths)).items()}
+        sizes = {key: extent.end for key, extent in (await self.last_pieces(lengths)).items()}
         if not sizes:
             return {}
         wanted = [(*key, size - lengths[key]) for key, size in sizes.items()]
         rows = await self._look_up(
-            columns, "output", {**KEY, "begin_at": int}, wanted, f" WHERE start >= {_TAIL_START}"
+            columns, "output", {**KEY, "begin_at": int}, wanted, f" WHERE start >= {_TAIL_START_SQL}"
         )
         return {key: (sizes[key], pieces) for key, pieces in by_output(rows).items()}
 
-    # ---- counters, merge limits and figures
+    # ---- counters, merge limits and statistics
 
     async def days(self, first: str, last: str) -> list[DayCount]:
         statement = "SELECT date, success, failed FROM day WHERE date BETWEEN :first AND :last"
         rows = await self._sql.fetch(statement, first=first, last=last)
-        return [DayCount(_text(date), success, failed) for date, success, failed in rows]
+        return [DayCount(column_text(date), success, failed) for date, success, failed in rows]
 
-    async def ends(self, jobs: frozenset[str], since: int, until: int) -> list[tuple[int, State, int]]:
-        among, names = self._sql.one_of("job", jobs)
-        states = ", ".join(f"'{state}'" for state in ENDED)
+    async def ends(self, jobs: frozenset[str], since: TimeNs, until: TimeNs) -> list[tuple[TimeNs, State, int]]:
+        in_jobs, names = self._sql.one_of("job", jobs)
         rows = await self._sql.fetch(
-            f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')} WHERE {among} "
-            f"AND state IN ({states}) AND ended BETWEEN :since AND :until GROUP BY ended - ended % {DAY}, state",
+            f"SELECT min(ended), state, count(*) FROM execution{self._sql.hint('by_age')} WHERE {in_jobs} "
+            f"AND {in_states(ENDED)} AND ended BETWEEN :since AND :until GROUP BY ended - ended % {DAY}, state",
             **names,
             since=since,
             until=until,
         )
-        return [(time, State(_text(state)), number) for time, state, number in rows]
+        return [(time, State(column_text(state)), number) for time, state, number in rows]
 
     async def merge_limits(self, jobs: Collection[str]) -> dict[str, int]:
         rows = await self._look_up("job.job, folded", "job", {"job": str}, [(job,) for job in jobs])
-        return {_text(job): folded for job, folded in rows}
+        return {column_text(job): folded for job, folded in rows}
 
     async def set_merge_limit(self, job: str, group: int) -> None:
-        await self._sql.upsert("job", _JOB, ("job",), [(job, group)])
+        await self._sql.upsert("job", _JOB_COLUMNS, ("job",), [(job, group)])
 
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
         for job in jobs:
@@ -314,14 +317,16 @@ class SqlTables(Tables):
 
     async def figures_of(self, jobs: Collection[str]) -> list[JobFigures]:
         rows = await self._look_up("record", "figures", {"job": str}, [(job,) for job in jobs])
-        return [_unpack_figures(row[0]) for row in rows]
+        return [_decode_statistics(row[0]) for row in rows]
 
     async def figures_after(self, after: str, limit: int) -> list[JobFigures]:
         statement = "SELECT record FROM figures WHERE job > :after ORDER BY job LIMIT :limit"
-        return [_unpack_figures(row[0]) for row in await self._sql.fetch(statement, after=after, limit=limit)]
+        return [_decode_statistics(row[0]) for row in await self._sql.fetch(statement, after=after, limit=limit)]
 
     async def put_figures(self, figures: Sequence[JobFigures]) -> None:
-        await self._sql.upsert("figures", _FIGURES, ("job",), [(of.job, _pack_figures(of)) for of in figures])
+        await self._sql.upsert(
+            "figures", _STATISTICS_COLUMNS, ("job",), [(record.job, _encode_statistics(record)) for record in figures]
+        )
 
     async def remove_figures(self, job: str) -> None:
         await self._sql.delete("figures", {"job": str}, [(job,)])
@@ -330,13 +335,12 @@ class SqlTables(Tables):
 
     async def next_job(self, after: str) -> str | None:
         rows = await self._sql.fetch("SELECT job FROM execution WHERE job > :after ORDER BY job LIMIT 1", after=after)
-        return _text(rows[0][0]) if rows else None
+        return column_text(rows[0][0]) if rows else None
 
     async def nth_group(self, job: str, states: Collection[State], number: int) -> int | None:
-        listed = ", ".join(f"'{state}'" for state in states)
         rows = await self._sql.fetch(
             f"SELECT DISTINCT grp FROM execution{self._sql.hint(None)} WHERE job = :job "
-            f"AND state IN ({listed}) ORDER BY grp DESC LIMIT 1 OFFSET :number",
+            f"AND {in_states(states)} ORDER BY grp DESC LIMIT 1 OFFSET :number",
             job=job,
             number=number,
         )
@@ -345,25 +349,25 @@ class SqlTables(Tables):
     async def oldest(self, job: str, states: Collection[State] | None, until: int, limit: int) -> list[Key]:
         oldest = "grp <= :until ORDER BY grp LIMIT :limit"
         if states is None:
-            statement = f"SELECT {_KEY_COLUMNS} FROM execution WHERE job = :job AND {oldest}"
+            statement = f"SELECT {_KEY_LIST_SQL} FROM execution WHERE job = :job AND {oldest}"
         else:
-            statement = self._keys_in("by_job_state", states, oldest)
+            statement = self._keys_by_state_sql("by_job_state", states, oldest)
         rows = await self._sql.fetch(statement, job=job, until=until, limit=limit)
-        return sorted(map(_key, rows), key=lambda key: key[1])[:limit]
+        return sorted(map(_key_from_row, rows), key=lambda key: key[1])[:limit]
 
-    async def ended_before(self, job: str, states: Collection[State], before: int, limit: int) -> list[Key]:
-        statement = self._keys_in("by_age", states, "ended < :before ORDER BY ended LIMIT :limit")
+    async def ended_before(self, job: str, states: Collection[State], before: TimeNs, limit: int) -> list[Key]:
+        statement = self._keys_by_state_sql("by_age", states, "ended < :before ORDER BY ended LIMIT :limit")
         rows = await self._sql.fetch(statement, job=job, before=before, limit=limit)
-        return [_key(row) for row in rows[:limit]]
+        return [_key_from_row(row) for row in rows[:limit]]
 
-    def _keys_in(self, index: str, states: Collection[State], rest: str) -> str:
+    def _keys_by_state_sql(self, index: str, states: Collection[State], rest: str) -> str:
         """Return the statement that lists keys of a job's executions in each of `states`. `rest` ends each select."""
-        select = f"SELECT {_KEY_COLUMNS} FROM execution{self._sql.hint(index)} WHERE job = :job"
+        select = f"SELECT {_KEY_LIST_SQL} FROM execution{self._sql.hint(index)} WHERE job = :job"
         return " UNION ALL ".join(
             f"SELECT * FROM ({select} AND state = '{state}' AND {rest}) AS s{n}" for n, state in enumerate(states)
         )
 
-    async def first_end(self, job: str, states: Collection[State]) -> int | None:
+    async def first_end(self, job: str, states: Collection[State]) -> TimeNs | None:
         select = f"SELECT min(ended) FROM execution{self._sql.hint('by_age')} WHERE job = :job"
         statement = " UNION ALL ".join(f"{select} AND state = '{state}' AND ended IS NOT NULL" for state in states)
         rows = await self._sql.fetch(statement, job=job)
@@ -397,35 +401,30 @@ def piece_rows(pieces: Iterable[tuple[Key, int, bytes]]) -> list[tuple[Any, ...]
     return [(*key, start, data) for key, start, data in pieces]
 
 
-def _below(group: int) -> Position:
+def _position_after_group(group: int) -> Position:
     """Return the position after all executions in `group`."""
     return Position(group, -1, "", "")
 
 
-def _named(key: Key) -> Parameters:
+def _key_parameters(key: Key) -> Parameters:
     return dict(zip(KEY, key, strict=True))
 
 
-def _text(value: str | bytes) -> str:
-    """Return a column's text. MySQL stores texts as bytes."""
-    return value if isinstance(value, str) else value.decode()
-
-
-def _key(row: Sequence[Any]) -> Key:
-    return _text(row[0]), row[1], row[2], _text(row[3])
+def _key_from_row(row: Sequence[Any]) -> Key:
+    return column_text(row[0]), row[1], row[2], column_text(row[3])
 
 
 def by_output(rows: Rows) -> dict[Key, list[Piece]]:
     """Group pieces by output, in order."""
     found: dict[Key, list[Piece]] = {}
     for row in rows:
-        found.setdefault(_key(row), []).append((row[4], bytes(row[5])))
+        found.setdefault(_key_from_row(row), []).append((row[4], bytes(row[5])))
     for pieces in found.values():
         pieces.sort()
     return found
 
 
 def _matches_nothing(query: Query) -> bool:
-    """Whether nothing can match. Some databases reject a NUL in a text, even in a condition."""
+    """Return whether nothing can match. Some databases reject a NUL in a text, even in a condition."""
     impossible = frozenset() in (query.states, query.jobs)
     return impossible or "\0" in f"{query.job}{query.node}"

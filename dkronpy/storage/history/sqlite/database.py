@@ -1,4 +1,5 @@
-"""An SQLite database with one thread that writes and a few that read."""
+"""Gives asyncio code access to the history's SQLite file, through one thread that writes and a few threads that
+read."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager, closing
+from contextlib import ExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -29,33 +30,32 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-_READERS = 3
-_BATCH = 256
-"""The maximum number of requests in one transaction."""
-_WAL_KEPT = 64 << 20
-"""Bytes to which the write-ahead log shrinks after a long read has made it grow."""
-_SETTLING = 0.2
-"""Seconds for which writes wait while the file is to be frozen, but readers still need its older pages."""
-_FULL = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
-_DAMAGED = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
+_READER_THREADS = 3
+_MAX_REQUESTS_PER_TRANSACTION = 256
+_WAL_SIZE_LIMIT_BYTES = 64 << 20
+"""The write-ahead log shrinks to this size after a long read has made it grow."""
+_FREEZE_TIMEOUT_SECONDS = 0.2
+"""Freezing the file waits this long for readers that still need its older pages. Writes are blocked meanwhile."""
+_DISK_FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
+_CORRUPTION_CODES = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
 
 @dataclass(frozen=True, slots=True)
-class _Request:
+class _WriterRequest:
     """Work for the writing thread, and the future that the caller awaits."""
 
     work: Callable[[sqlite3.Connection], Any]
     future: asyncio.Future[Any]
 
 
-_Outcome = tuple[_Request, Any, Exception | None]
+_RequestOutcome = tuple[_WriterRequest, Any, Exception | None]
 """A request with its result or its error."""
 
 
 @dataclass(frozen=True, slots=True)
 class FrozenFile(Generic[T]):
-    """The bytes of a database at one moment, and what was read from it at that moment. `read` returns a number of bytes
-    from an offset on, and raises HistoryError."""
+    """A database file that doesn't change while it is copied. `state` is the result of the caller's query at that
+    moment. `read(offset, length)` returns bytes of the file, and raises HistoryError."""
 
     state: T
     size: int
@@ -71,15 +71,12 @@ class Database:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._accepting = False
+        self.is_open = False
         self._freezer: sqlite3.Connection | None = None
         """The connection whose transaction keeps the file frozen."""
         self._descriptor: int | None = None
-        """For reading the frozen file. It stays open: closing it would release SQLite's locks on the file."""
-
-    @property
-    def is_open(self) -> bool:
-        return self._accepting
+        """The descriptor for reading the frozen file. It stays open, because closing it would release SQLite's
+        locks."""
 
     async def open(self) -> None:
         """Connect, and update the schema to the newest version. Raises HistoryError."""
@@ -88,12 +85,12 @@ class Database:
             await asyncio.to_thread(self._start)
         except (OSError, sqlite3.Error) as error:
             raise _history_error(self._path, error) from error
-        self._accepting = True
+        self.is_open = True
 
     async def close(self) -> None:
         """Finish the accepted writes, then close the file."""
-        if self._accepting:
-            self._accepting = False
+        if self.is_open:
+            self.is_open = False
             await asyncio.to_thread(self._stop)
 
     async def write(self, work: Callable[[sqlite3.Connection], T]) -> T:
@@ -102,17 +99,17 @@ class Database:
         `work` raises."""
         self._check_open()
         future: asyncio.Future[T] = self._loop.create_future()
-        self._requests.put(_Request(work, future))
+        self._requests.put(_WriterRequest(work, future))
         return await future
 
     async def read(self, work: Callable[[sqlite3.Connection], T]) -> T:
         """Return the result of `work` on a snapshot of the database. Raises HistoryError, and whatever `work`
         raises."""
         self._check_open()
-        return await self._loop.run_in_executor(self._pool, self._snapshot, work)
+        return await self._loop.run_in_executor(self._pool, self._read_snapshot, work)
 
     async def check_in_place(self) -> None:
-        """Raise HistoryDamaged if the open file has been deleted or replaced, which SQLite does not notice. Raises
+        """Raise HistoryDamagedError if the open file has been deleted or replaced, which SQLite does not notice. Raises
         HistoryError."""
         self._check_open()
         try:
@@ -125,9 +122,9 @@ class Database:
             raise HistoryDamaged(f"the history {self._path} was deleted or replaced while in use", "restart the agent")
 
     @asynccontextmanager
-    async def frozen(self, look: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
-        """Keep the file itself complete and unchanged, so that it can be copied. Writes go on, into the write-ahead
-        log. `look` reads from the frozen database. Raises HistoryError, also if it is frozen already."""
+    async def frozen(self, query: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
+        """Keep the main file complete and unchanged, so that it can be copied. Writes continue into the write-ahead
+        log. `query` reads from the frozen database. Raises HistoryError, also if the file is already frozen."""
         self._check_open()
         if self._freezer is not None:
             raise HistoryError("another server is copying the history")
@@ -142,7 +139,7 @@ class Database:
         def freeze(_: sqlite3.Connection) -> tuple[T, int]:
             with in_use:
                 size = _freeze(freezer)
-                return look(freezer), size
+                return query(freezer), size
 
         async def read(offset: int, length: int) -> bytes:
             self._check_open()
@@ -154,6 +151,7 @@ class Database:
                 raise HistoryError(f"can't read the history {self._path}: {error.strerror}") from error
 
         try:
+            # Running as a write keeps other commits out between the checkpoint and the start of the read transaction.
             yield FrozenFile(*await self.write(freeze), read)
         finally:
             with in_use:  # `freeze` only still runs if this task was cancelled
@@ -162,10 +160,10 @@ class Database:
                 self._freezer = None
 
     def _check_open(self) -> None:
-        if not self._accepting:
+        if not self.is_open:
             raise HistoryError(f"the history {self._path} is not open")
 
-    def _resolve(self, outcomes: Sequence[_Outcome]) -> None:
+    def _resolve(self, outcomes: Sequence[_RequestOutcome]) -> None:
         for request, result, error in outcomes:
             if request.future.done():  # the caller was cancelled
                 if error:
@@ -182,30 +180,23 @@ class Database:
         os.close(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         self._path.chmod(0o600)
         self._inode = self._path.stat().st_ino
-        connections: list[sqlite3.Connection] = []
-        try:
-            for _ in range(1 + _READERS):
-                connections.append(_connect(self._path))
-                if len(connections) == 1:
-                    _migrate(connections[0], self._path)
-                else:
-                    connections[-1].execute("PRAGMA query_only = ON")
-        except (sqlite3.Error, HistoryError):
-            for connection in connections:
-                connection.close()
-            raise
-        self._connection, *readers = connections
         self._readers: queue.SimpleQueue[sqlite3.Connection] = queue.SimpleQueue()
-        for reader in readers:
-            self._readers.put(reader)
-        self._pool = ThreadPoolExecutor(_READERS, thread_name_prefix="history-reader")
-        self._requests: queue.SimpleQueue[_Request | None] = queue.SimpleQueue()
-        self._writer = threading.Thread(target=self._run, name="history-writer", daemon=True)
+        with ExitStack() as close_on_error:
+            self._connection = close_on_error.enter_context(closing(_connect(self._path)))
+            _migrate(self._connection, self._path)
+            for _ in range(_READER_THREADS):
+                reader = close_on_error.enter_context(closing(_connect(self._path)))
+                reader.execute("PRAGMA query_only = ON")
+                self._readers.put(reader)
+            close_on_error.pop_all()
+        self._pool = ThreadPoolExecutor(_READER_THREADS, thread_name_prefix="history-reader")
+        self._requests: queue.SimpleQueue[_WriterRequest | None] = queue.SimpleQueue()
+        self._writer = threading.Thread(target=self._run_writer, name="history-writer", daemon=True)
         self._writer.start()
 
     def _stop(self) -> None:
         self._pool.shutdown()
-        for _ in range(_READERS):
+        for _ in range(_READER_THREADS):
             self._readers.get_nowait().close()
         self._requests.put(None)
         self._writer.join()
@@ -216,7 +207,7 @@ class Database:
             os.close(self._descriptor)
             self._descriptor = None
 
-    def _snapshot(self, work: Callable[[sqlite3.Connection], T]) -> T:
+    def _read_snapshot(self, work: Callable[[sqlite3.Connection], T]) -> T:
         connection = self._readers.get_nowait()  # there is one for each thread
         try:
             connection.execute("BEGIN")
@@ -228,12 +219,12 @@ class Database:
                 connection.execute("ROLLBACK")
             self._readers.put(connection)
 
-    def _run(self) -> None:
+    def _run_writer(self) -> None:
         """Commit waiting requests until `close`."""
         stopping = False
         while not stopping:
-            batch: list[_Request] = []
-            while not batch or (len(batch) < _BATCH and not self._requests.empty()):
+            batch: list[_WriterRequest] = []
+            while not batch or (len(batch) < _MAX_REQUESTS_PER_TRANSACTION and not self._requests.empty()):
                 request = self._requests.get()
                 if request is None:
                     stopping = True
@@ -243,8 +234,8 @@ class Database:
                 self._loop.call_soon_threadsafe(self._resolve, self._commit(batch))
         self._connection.close()
 
-    def _commit(self, batch: Sequence[_Request]) -> Sequence[_Outcome]:
-        """Do `batch` in one transaction. If that fails, give each request its own, so that only the faulty one
+    def _commit(self, batch: Sequence[_WriterRequest]) -> Sequence[_RequestOutcome]:
+        """Run `batch` in one transaction. If that fails, retry each request alone, so that only a faulty request
         fails."""
         try:
             self._connection.execute("BEGIN IMMEDIATE")
@@ -262,14 +253,14 @@ class Database:
         return [(request, result, None) for request, result in zip(batch, results, strict=True)]
 
 
-def inspect(path: Path, look: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
-    """Return what `look` reads from a file that nobody has open. With `every_page`, check the whole file for damage
-    first. Blocks, and raises HistoryError."""
+def inspect(path: Path, query: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
+    """Return what `query` reads from a file that nobody has open. With `every_page`, check the whole file for damage
+    first. This function blocks. Raises HistoryError."""
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as connection:
             if every_page and connection.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
                 raise HistoryDamaged(f"the history {path} has damaged pages", "restore a copy")
-            return look(connection)
+            return query(connection)
     except sqlite3.Error as error:
         raise _history_error(path, error) from error
 
@@ -281,7 +272,7 @@ def _connect(path: Path) -> sqlite3.Connection:
     except sqlite3.Error:  # the first statement finds a damaged header
         connection.close()
         raise
-    connection.execute(f"PRAGMA journal_size_limit = {_WAL_KEPT}")
+    connection.execute(f"PRAGMA journal_size_limit = {_WAL_SIZE_LIMIT_BYTES}")
     # Python searches long texts several times as fast as SQLite's `instr`.
     connection.create_function("contains", 2, operator.contains, deterministic=True)
     connection.create_function("contains_any_case", 2, contains_any_case, deterministic=True)
@@ -293,14 +284,14 @@ def _freeze(connection: sqlite3.Connection) -> int:
     transaction ends. Return the file's size. Nobody may commit meanwhile. Raises HistoryError."""
     if connection.in_transaction:
         connection.execute("ROLLBACK")
-    deadline = time.monotonic() + _SETTLING
+    deadline = time.monotonic() + _FREEZE_TIMEOUT_SECONDS
     while True:
         busy, frames, moved = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
         if not busy and frames == moved:
             break
         if time.monotonic() > deadline:
             raise HistoryError("a long query of the history is under way")
-        time.sleep(_SETTLING / 20)
+        time.sleep(_FREEZE_TIMEOUT_SECONDS / 20)
     connection.execute("BEGIN")
     return connection.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").fetchone()[0]
 
@@ -319,8 +310,8 @@ def _migrate(connection: sqlite3.Connection, path: Path) -> None:
         )
     connection.execute("PRAGMA journal_mode = WAL")
     for number, script in enumerate(MIGRATIONS[version:], version + 1):
-        mark = f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {number};"
-        connection.executescript(f"BEGIN IMMEDIATE; {script} {mark} COMMIT;")
+        set_version = f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {number};"
+        connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
     stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
     if missing := [script for name, script in ADDED.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
@@ -336,9 +327,9 @@ def _history_error(path: Path, error: Exception) -> Exception:
             translated = HistoryError(
                 f"can't open the history {path}: {error.strerror}; the agent's user must be able to write this file"
             )
-        case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _FULL:
+        case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _DISK_FULL_CODES:
             translated = HistoryFull(f"{message}; free some space on its disk")
-        case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGED:
+        case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _CORRUPTION_CODES:
             translated = HistoryDamaged(message, "restore a copy, or move the file away to start a new history")
         case sqlite3.Error():
             translated = HistoryError(message)

@@ -1,4 +1,4 @@
-"""The history in SQLite."""
+"""Keeps the history of executions in an SQLite file. It adapts the shared SQL code to SQLite's dialect and threads."""
 
 from __future__ import annotations
 
@@ -28,8 +28,9 @@ if TYPE_CHECKING:
 
 
 class SqliteConnection(RowByRowConnection):
-    """SQLite answers immediately, so no method ever suspends."""
+    """SQLite's dialect. The methods block instead of suspending, so they must run in one of the database's threads."""
 
+    # SQLite never reorders the tables of a CROSS JOIN.
     join = "CROSS JOIN"
     merges_ranges = True
     contains = "instr(data, :text) > 0"
@@ -61,17 +62,16 @@ class SqliteConnection(RowByRowConnection):
         return f"{column} IN (SELECT value FROM json_each(:{column}s))", {f"{column}s": texts}
 
 
-# ---- A history's tables in SQLite, which keep the index for searches by text up to date without a trigger for each
-# execution.
-
-
 class SqliteTables(IndexedTables):
+    """Invalidates blocks of the text search index itself, because a trigger for each execution would be slow."""
+
     in_words = "contains(data, :text)"
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         await super().put(executions, days)
         await self.empty_blocks({execution.group for execution in executions})
         if days:
+            # A trigger has just flagged this write as coming from an older release (see `sqlite/schema.py`).
             await self._sql.fetch(KNOWN_WRITER)
 
 
@@ -107,11 +107,11 @@ def create(options: HistoryOptions) -> History:
 
 
 def on_connection(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
-    """Return `work` as a plain function for the threads of `Database`."""
-    return lambda connection: _result(work(SqliteTables(SqliteConnection(connection))))
+    """Return `work` as a plain function for the threads of `SqliteDatabase`."""
+    return lambda connection: _run_without_loop(work(SqliteTables(SqliteConnection(connection))))
 
 
-def _result(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_without_loop(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends, and return its result. It needs no event loop.
 
     All histories share the same code, written with `await`: database servers answer later, SQLite immediately."""

@@ -1,16 +1,20 @@
-"""The schema of a history in SQLite."""
+"""The schema of a history in SQLite. The other SQL databases have the same tables.
+
+`execution` has a row for each attempt of a run on a node, and `grp` is the run's id. `output` has the output in pieces,
+`day` the daily counters, `figures` each job's statistics, and `act` the audit log. `job.folded` is the run id up to
+which a job's records of skipped and missed runs are merged."""
 
 from __future__ import annotations
 
 from typing import Final
 
-# ---- The view `runs` in SQLite, for people's own queries.
+# ---- The view `runs` in SQLite, for users' own queries.
 
-_REST: Final = bytes(range(0x80, 0xC0)).hex()
-"""The bytes that continue a character. An output whose beginning was dropped may start with some."""
+_CONTINUATION_HEX: Final = bytes(range(0x80, 0xC0)).hex()
+"""The continuation bytes of UTF-8. An output whose beginning was dropped may start with such bytes."""
 
 
-def _time(ns: str) -> str:
+def _time_sql(ns: str) -> str:
     return f"strftime('%Y-%m-%d %H:%M:%f', {ns} / 1e9, 'unixepoch')"
 
 
@@ -23,15 +27,15 @@ CREATE VIEW runs AS SELECT
     node,
     state,
     coalesce(json_extract(doc, '$.origin.type'), json_extract(doc, '$.trigger'), 'schedule') AS trigger_type,
-    {_time("grp")} AS due,
-    {_time("json_extract(doc, '$.started')")} AS started,
-    {_time("json_extract(doc, '$.finished')")} AS finished,
+    {_time_sql("grp")} AS due,
+    {_time_sql("json_extract(doc, '$.started')")} AS started,
+    {_time_sql("json_extract(doc, '$.finished')")} AS finished,
     json_extract(doc, '$.exit_code') AS exit_code,
     CASE WHEN attempt = 1 AND json_extract(doc, '$.trigger') IS NULL
         THEN max(json_extract(doc, '$.started') - coalesce(json_extract(doc, '$.fire'), grp), 0) / 1e9 END AS delay,
     (json_extract(doc, '$.finished') - json_extract(doc, '$.started')) / 1e9 AS duration,
     coalesce(json_extract(doc, '$.reported'), '') AS external_id,
-    (SELECT ltrim(group_concat(CAST(data AS TEXT), ''), CAST(x'{_REST}' AS TEXT)) FROM output AS piece
+    (SELECT ltrim(group_concat(CAST(data AS TEXT), ''), CAST(x'{_CONTINUATION_HEX}' AS TEXT)) FROM output AS piece
         WHERE piece.job = e.job AND piece.grp = e.grp AND piece.attempt = e.attempt AND piece.node = e.node
         AND start >= (SELECT max(start) - 1000000 FROM output AS last
             WHERE last.job = e.job AND last.grp = e.grp AND last.attempt = e.attempt AND last.node = e.node)
@@ -43,7 +47,7 @@ FROM (SELECT *, CAST(record AS TEXT) AS doc FROM execution) AS e;
 # ---- The index for searches by text in SQLite: see `sql/indexed_tables.py`.
 
 
-def _empty_block_on(name: str, change: str) -> str:
+def _invalidation_trigger(name: str, change: str) -> str:
     return f"""
     CREATE TRIGGER {name} AFTER {change} WHEN new.grp <= (SELECT max(upto) FROM output_words) BEGIN
         UPDATE output_words SET data = NULL
@@ -52,29 +56,30 @@ def _empty_block_on(name: str, change: str) -> str:
     """
 
 
-# A trigger on `execution` would make recording a third slower. So `SqliteTables` empties the blocks of late executions
-# itself, and `unknown_writer` tells whether an older release has recorded any: each result changes the table `day`.
+# A trigger on `execution` would make recording a third slower, so `SqliteTables` itself invalidates the index for new
+# executions. Older releases don't. To detect them, triggers on the table `day`, which each result changes, set the flag
+# in `unknown_writer`, and only newer releases clear it again.
 WORDS: Final = f"""
     CREATE TABLE output_words (upto INTEGER PRIMARY KEY, data BLOB);
     CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
-    {_empty_block_on("late_output", "INSERT ON output")}
-    {_empty_block_on("longer_output", "UPDATE OF data ON output")}
+    {_invalidation_trigger("late_output", "INSERT ON output")}
+    {_invalidation_trigger("longer_output", "UPDATE OF data ON output")}
     CREATE TABLE unknown_writer (wrote INTEGER NOT NULL);
     INSERT INTO unknown_writer VALUES (0);
     CREATE TRIGGER first_of_day AFTER INSERT ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
     CREATE TRIGGER later_of_day AFTER UPDATE ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
 """
 KNOWN_WRITER: Final = "UPDATE unknown_writer SET wrote = 0"
-"""Ends each write that changes the table `day`."""
+"""This statement ends each write that changes the table `day`."""
 UNKNOWN_WRITER: Final = "SELECT 1 FROM unknown_writer WHERE wrote = 1"
-"""Returns a row if an older release has written to the history. Then `EMPTY_INDEX`."""
+"""This query returns a row if an older release has written to the history. The index must then be invalidated."""
 EMPTY_INDEX: Final = f"UPDATE output_words SET data = NULL; {KNOWN_WRITER};"
 
 
 # ---- The tables of a history in SQLite.
 
 APPLICATION_ID = 0x646B7268
-"""Identifies a history in the file's header, among databases of other programs."""
+"""The number in the file's header that distinguishes a history from the databases of other programs."""
 
 MIGRATIONS = (
     # `record` holds the whole execution; the other columns only help to find it. Each index has the columns that one
@@ -134,7 +139,7 @@ MIGRATIONS = (
     INSERT INTO job SELECT job, folded FROM old_job;
     DROP TABLE old_job;
     """,
-    # The figures of each job: its counters and digests.
+    # The statistics of each job: its counters, and the distributions of its durations and delays.
     """
     CREATE TABLE figures (
         job TEXT PRIMARY KEY,
@@ -173,5 +178,5 @@ ADDED = {
     "output_words": WORDS,
     "runs": RUNS,
 }
-"""Tables and views that older releases do without. They are created where they are missing, and the schema keeps its
-version, so that older releases can still open it."""
+"""Tables and views that older releases don't need. They are created whenever they are missing, without a new schema
+version, so that older releases can still open the file."""

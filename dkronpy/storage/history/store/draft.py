@@ -1,51 +1,65 @@
-"""Changes to a history in a key-value store."""
+"""Builds the commits of a history that lives in the key-value store, within the store's size limits. It also reads and
+writes the statistics of jobs. `store/keys.py` describes the keys, and `store/writer.py` sends the commits."""
 
 from __future__ import annotations
 
 from collections import deque
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.rules import outcome
 from dkronpy.storage.history.store.keys import DayRecord, encode_output, encode_record
-from dkronpy.storage.store.contract import MAX_BYTES, MAX_PARTS, Conflict, Delete, Guard, Put, Unavailable
+from dkronpy.storage.store.contract import (
+    MAX_BYTES,
+    MAX_PARTS,
+    Conflict,
+    Delete,
+    Guard,
+    Put,
+    Unavailable,
+    key_bytes,
+    operation_bytes,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from dkronpy.core.model.runs.execution import Execution, State
     from dkronpy.storage.history.output import Stretches
-    from dkronpy.storage.history.store.keys import Change, HistoryKeys, Key
+    from dkronpy.storage.history.store.keys import Change, HistoryKeys
     from dkronpy.storage.store.contract import Entry, Operation, Store
 
-# ---- The changes that will become one commit to a history in a key-value store.
 
-_TOTALS_BYTES = 400
-"""The most bytes in the value of the totals."""
-_DAY_BYTES = 80
-"""The most bytes in a date and the value of its counters."""
+_MAX_TOTALS_BYTES = 400
+_MAX_DAY_BYTES = 80
+"""An upper bound for the size of a date plus the value of its counters."""
 
 
 class CommitDraft:
+    """The changes that will become one commit. The writer adds the counters, and a guard on its fencing key."""
+
     def __init__(self, keys: HistoryKeys) -> None:
         self._keys = keys
         self.guards: set[str] = set()
         """Keys that must not exist."""
         self.operations: dict[str, Operation] = {}
         self.size = 0
-        """Bytes of keys and values as `check_size` counts them, without the counters and the writer's mark."""
+        """The size of the keys and values in bytes, without what the writer adds."""
         self.totals: dict[State, int] = {}
-        """By how much the number of records in each state changes."""
+        """The change in the number of records, by state."""
         self.days: dict[str, DayRecord] = {}
-        """By how much the counters of each day change."""
+        """The change of the daily counters, by date."""
         self.changes: list[Change] = []
         self.outputs: dict[Key, Stretches] = {}
         self.merge_limits: dict[str, int] = {}
 
     def change(self, old: Execution | None, new: Execution | None) -> None:
-        """Replace `old` with `new`."""
+        """Replace the record `old` with `new`, and update the indexes and counters. None means no record."""
         indexed = self._keys.indexed(new) if new else set[str]()
         before = self._keys.indexed(old) if old else set[str]()
         for key in before - indexed:
@@ -59,32 +73,33 @@ class CommitDraft:
         if old:
             self.totals[old.state] = self.totals.get(old.state, 0) - 1
             if new:
-                self._count(old, -1)
+                self._count_day(old, -1)
         self.changes.append((old, new))
 
     def insert(self, new: Execution, max_parts: int) -> bool:
-        """Add a record that is probably new. If its key exists, the commit fails. Return false if a commit of
-        `max_parts` may have no room for it."""
-        key, record, places = self._keys.record(new.key), encode_record(new), self._keys.indexed(new)
-        parts = len(self.guards) + len(self.operations) + 2 + len(places)
-        size = self.size + 2 * _length(key) + len(record) + sum([_length(place) for place in places])
+        """Add a record that is probably new. If its key exists, the commit will fail. Return False, and add nothing, if
+        the record may not fit into a commit with `max_parts` guards and operations."""
+        key, record, index_keys = self._keys.record(new.key), encode_record(new), self._keys.indexed(new)
+        # The record itself needs two parts: a guard and a put.
+        parts = len(self.guards) + len(self.operations) + 2 + len(index_keys)
+        size = self.size + 2 * key_bytes(key) + len(record) + sum([key_bytes(index_key) for index_key in index_keys])
         if self.operations and not self._fits(parts, size, len(self.days) + 1, max_parts):
             return False
-        self._guard(key)
-        self._put_record(new, key, record, places)
+        self._require_absent(key)
+        self._put_record(new, key, record, index_keys)
         self.changes.append((None, new))
         return True
 
-    def output(self, key: Key, stretches: Stretches, *, absent: bool) -> None:
-        """Write an execution's output. If `absent`, the commit fails if there already is one."""
+    def output(self, key: Key, segments: Stretches, *, absent: bool) -> None:
+        """Write an execution's output. With `must_be_new`, the commit fails if the output already exists."""
         name = self._keys.output(key)
         if absent:
-            self._guard(name)
-        self._put(name, encode_output(stretches))
-        self.outputs[key] = stretches
+            self._require_absent(name)
+        self._put(name, encode_output(segments))
+        self.outputs[key] = segments
 
     def set_merge_limit(self, job: str, group: int) -> None:
-        """Set the job's merge limit; -1 deletes it."""
+        """Set the run id up to which the job's skipped and missed runs are merged. The value -1 deletes that limit."""
         key = self._keys.merge_limits + job
         if group < 0:
             self._delete(key)
@@ -93,15 +108,15 @@ class CommitDraft:
         self.merge_limits[job] = group
 
     def takes(self, other: CommitDraft, max_parts: int) -> bool:
-        """Whether both fit in one commit of `max_parts`."""
+        """Return whether this draft and `other` together fit into one commit."""
         parts = len(self.guards) + len(other.guards - self.guards)
         parts += len(self.operations) + len(other.operations) - len(self._replaced_by(other))
         return self._fits(parts, self.size + other.size, len(self.days.keys() | other.days.keys()), max_parts)
 
     def add(self, other: CommitDraft) -> None:
         """Add the changes of a later draft."""
-        self.size += other.size - sum([_size(self.operations[key]) for key in self._replaced_by(other)])
-        self.size -= sum([_length(key) for key in self.guards & other.guards])
+        self.size += other.size - sum([operation_bytes(self.operations[key]) for key in self._replaced_by(other)])
+        self.size -= sum([key_bytes(key) for key in self.guards & other.guards])
         self.guards |= other.guards
         self.operations |= other.operations
         for state, number in other.totals.items():
@@ -116,19 +131,19 @@ class CommitDraft:
         """Return the keys of the operations that a later draft would replace."""
         return self.operations.keys() & other.operations.keys()
 
-    def _put_record(self, new: Execution, key: str, record: bytes, places: Iterable[str]) -> None:
-        """Write and count an encoded record, with its new places in the indexes."""
+    def _put_record(self, new: Execution, key: str, record: bytes, index_keys: Iterable[str]) -> None:
+        """Write and count an encoded record, and add its new index keys."""
         self._put(key, record)
-        for place in places:
-            self._put(place, b"")
-        self._count(new, 1)
+        for index_key in index_keys:
+            self._put(index_key, b"")
+        self._count_day(new, 1)
         self.totals[new.state] = self.totals.get(new.state, 0) + 1
 
-    def _guard(self, key: str) -> None:
+    def _require_absent(self, key: str) -> None:
         """Let the commit fail if this key exists."""
         if key not in self.guards:
             self.guards.add(key)
-            self.size += _length(key)
+            self.size += key_bytes(key)
 
     def _put(self, key: str, value: bytes) -> None:
         self._set(key, Put(key, value))
@@ -138,96 +153,85 @@ class CommitDraft:
 
     def _set(self, key: str, operation: Operation) -> None:
         if key in self.operations:
-            self.size -= _size(self.operations[key])
+            self.size -= operation_bytes(self.operations[key])
         self.operations[key] = operation
-        self.size += _size(operation)
+        self.size += operation_bytes(operation)
 
-    def _count(self, execution: Execution, sign: int) -> None:
+    def _count_day(self, execution: Execution, sign: int) -> None:
         if added := outcome(execution):
             date, success, failed = added
             self.days[date] = DayRecord(sign * success, sign * failed).plus(self.days.get(date))
 
     def _fits(self, parts: int, size: int, days: int, max_parts: int) -> bool:
-        """Whether this fits in a commit, with the guard on the writer's mark, the totals and the counters of `days`."""
-        size += (days + 2) * self._keys.longest_counter + days * _DAY_BYTES + _TOTALS_BYTES
+        """Return whether a commit still fits once the fencing guard, the totals and the counters of `days` are
+        added."""
+        size += (days + 2) * self._keys.longest_counter + days * _MAX_DAY_BYTES + _MAX_TOTALS_BYTES
         return parts + days + 2 <= max_parts and size <= MAX_BYTES
 
 
-def _size(operation: Operation) -> int:
-    """Return the bytes of its key and value."""
-    return _length(operation.key) + (len(operation.value) if isinstance(operation, Put) else 0)
-
-
-def _length(key: str) -> int:
-    """Return the bytes of a key."""
-    return len(key) if key.isascii() else len(key.encode())
-
-
-async def not_emptied(store: Store, landmark: str) -> list[Guard]:
-    """Return guards that keep a commit of new keys out of a store that has lost its content, and with it the key
-    `landmark`. Without a landmark there are none. Raises Unavailable if it is gone already."""
-    if not landmark:
+async def not_emptied(store: Store, required_key: str) -> list[Guard]:
+    """Return the guards that keep new keys out of a store that has lost its contents, including `required_key`. There
+    are no guards if that key is empty. Raises StoreUnavailableError if the key is already gone."""
+    if not required_key:
         return []
-    if (found := await store.get(landmark)) is None:
+    if (found := await store.get(required_key)) is None:
         raise Unavailable("the store is empty; restore it")
-    return [Guard(landmark, found.revision)]
+    return [Guard(required_key, found.revision)]
 
 
-# ---- The jobs' figures in a key-value store: one key for each job, replaced only by newer figures.
+# ---- The statistics of jobs. Each job has one key, whose value is only replaced by newer statistics.
 
 decode_figures: Final = msgspec.msgpack.Decoder(JobFigures).decode
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-async def write_figures(store: Store, prefix: str, figures: Sequence[JobFigures], landmark: str) -> None:
-    """Do `History.write_figures`, in as many commits as needed. For `landmark` see `HistoryOptions`."""
-    left = deque(figures)
-    while left:
+async def write_figures(store: Store, prefix: str, statistics: Sequence[JobFigures], required_key: str) -> None:
+    """Implement `History.write_statistics`, in as many commits as are needed."""
+    remaining = deque(statistics)
+    while remaining:
         batch: list[JobFigures] = []
-        size = len(landmark.encode())
-        while left and len(batch) < (MAX_PARTS - 1) // 2:
-            size += len(_encode(left[0])) + 2 * len((prefix + left[0].job).encode())  # the key is in a guard and a put
+        size = len(required_key.encode())
+        # Each job needs a guard and a put, and one part is reserved for the guard on `required_key`.
+        while remaining and len(batch) < (MAX_PARTS - 1) // 2:
+            size += len(_encode(remaining[0])) + 2 * len(
+                (prefix + remaining[0].job).encode()
+            )  # the key is in a guard and a put
             if batch and size > MAX_BYTES:
                 break
-            batch.append(left.popleft())
-        await _write(store, prefix, batch, landmark)
+            batch.append(remaining.popleft())
+        await _write_statistics_batch(store, prefix, batch, required_key)
 
 
-async def _write(store: Store, prefix: str, batch: Sequence[JobFigures], landmark: str) -> None:
+async def _write_statistics_batch(store: Store, prefix: str, batch: Sequence[JobFigures], required_key: str) -> None:
     while True:
-        stored = await _entries(store, prefix, [of.job for of in batch])
+        stored = await _read_entries(store, prefix, [record.job for record in batch])
         guards: list[Guard] = []
         puts: list[Put] = []
-        for of, entry in zip(batch, stored, strict=True):
-            if entry is None or decode_figures(entry.value).figures.age < of.figures.age:
-                guards.append(Guard(prefix + of.job, entry.revision if entry else 0))
-                puts.append(Put(prefix + of.job, _encode(of)))
+        for record, entry in zip(batch, stored, strict=True):
+            if entry is None or decode_figures(entry.value).figures.age < record.figures.age:
+                guards.append(Guard(prefix + record.job, entry.revision if entry else 0))
+                puts.append(Put(prefix + record.job, _encode(record)))
         if not any(stored):
-            guards += await not_emptied(store, landmark)
-        try:
+            guards += await not_emptied(store, required_key)
+        with suppress(Conflict):  # another server has written meanwhile, so compare again
             if puts:
                 await store.commit(guards, puts)
-        except Conflict:
-            continue
-        return
+            return
 
 
 async def read_figures(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobFigures]:
-    """Return the figures of these jobs."""
-    stored = await _entries(store, prefix, jobs)
-    return {of.job: of for of in (decode_figures(entry.value) for entry in stored if entry)}
+    stored = await _read_entries(store, prefix, jobs)
+    return {record.job: record for record in (decode_figures(entry.value) for entry in stored if entry)}
 
 
-async def delete_figures(store: Store, prefix: str, job: str, before: int) -> None:
-    """Delete the job's figures if their origin is before that (ns)."""
+async def delete_figures(store: Store, prefix: str, job: str, before: TimeNs) -> None:
+    """Delete the job's statistics if their counting started before the time `before`."""
     while (entry := await store.get(prefix + job)) is not None:
         if decode_figures(entry.value).figures.origin >= before:
             return
-        try:
+        with suppress(Conflict):
             await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])
-        except Conflict:
-            continue
 
 
-async def _entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[Entry | None]:
+async def _read_entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[Entry | None]:
     return await store.get_all([prefix + job for job in jobs])

@@ -1,16 +1,20 @@
-"""The history in the key-value store, and its retention."""
+"""Keeps the history of executions in the cluster's key-value store, and applies the retention policy there.
+
+A `group` is the id of a run. Old records of skipped or missed fires (times at which a job was due) are merged with
+their neighbours, up to a group that is called the job's merge limit."""
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Awaitable, Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
-from datetime import date, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from dkronpy.core.model.nodes.order import Key
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import (
     NONE_OWN,
     DayCount,
@@ -26,7 +30,7 @@ from dkronpy.storage.history.contract import (
 )
 from dkronpy.storage.history.database import AT_ONCE, Turns
 from dkronpy.storage.history.output import last_of, read, with_chunk
-from dkronpy.storage.history.rules import deleted, due, excess
+from dkronpy.storage.history.rules import deleted, due, excess, recent_dates
 from dkronpy.storage.history.store.draft import decode_figures, delete_figures, not_emptied, read_figures, write_figures
 from dkronpy.storage.history.store.keys import HistoryKeys, decode_output, encode_output, place
 from dkronpy.storage.history.store.queries import Reader
@@ -39,99 +43,68 @@ if TYPE_CHECKING:
     from dkronpy.core.model.runs.execution import Execution, OutputChunk
     from dkronpy.core.model.runs.figures import JobFigures
     from dkronpy.storage.history.options import HistoryOptions
-    from dkronpy.storage.history.store.keys import JobRecords, Key, Summary
+    from dkronpy.storage.history.store.keys import JobRecords, Summary
     from dkronpy.storage.store.contract import Store
 
 # ---- Deletes executions that the retention no longer keeps from a key-value store, in small batches.
 
 
-async def prune(
-    writer: StoreWriter,
-    retention: Retention,
-    own: Mapping[str, Retention],
-    kept: int,
-    output_limit: int,
-    now: int,
-    batch: int,
-) -> bool:
-    """Do `History.prune`, keeping at most `kept` groups of each kind. The first calls only read: deleting starts once
-    all records have been read."""
-    await writer.sweep()
-    if not writer.swept:
-        return True
-    left = batch
-    default = _within(retention, kept, output_limit)
-    for job, summary in list(writer.summaries.items()):
-        policy = _within(own[job], kept, output_limit) if job in own else default
-        if summary is not None and not summary.exceeds(policy, now):
-            continue
-        if left <= 0:
-            break
-        left -= max(await _prune_job(writer, job, policy, now, left), 1)
-    return left <= 0
-
-
-def _within(policy: Retention, kept: int, output_limit: int) -> Retention:
-    failed = None if policy.failed_count is None else min(policy.failed_count, kept)
-    return replace(policy, count=min(policy.count, kept), failed_count=failed, output=min(policy.output, output_limit))
-
-
-async def delete(writer: StoreWriter, job: str, until: int) -> int:
-    """Do `History.delete`."""
+async def delete(writer: StoreWriter, job: str, until: TimeNs) -> int:
+    """Implement `History.delete` for the executions."""
     records = await writer.load(job)
-    gone = [record for record in records.oldest_first() if deleted(record, until)]
-    await writer.change(records.remove(gone))
-    await _finish(writer, job, records)
-    return len(gone)
+    to_delete = [record for record in records.oldest_first() if deleted(record, until)]
+    await writer.change(records.remove(to_delete))
+    await _flush_and_summarize(writer, job, records)
+    return len(to_delete)
 
 
 async def rewrite(writer: StoreWriter, job: str, records: Mapping[Key, Execution | None]) -> None:
-    """Do `History.rewrite`."""
+    """Implement `History.rewrite`."""
     stored = await writer.load(job)
     await writer.change([[(old, records[old.key])] for old in stored.oldest_first() if old.key in records])
     await writer.flush()
     writer.summaries[job] = (await writer.load(job)).summary()
 
 
-async def _prune_job(writer: StoreWriter, job: str, policy: Retention, now: int, left: int) -> int:
-    """Delete at most `left` of the job's executions; return their number."""
+async def _prune_job(writer: StoreWriter, job: str, policy: Retention, now: TimeNs, budget: int) -> int:
+    """Delete or merge at most `budget` of the job's executions, and return their number."""
     summary = writer.summaries[job]
     if summary is not None and writer.merge_limit(job) < 0 and not summary.needs_records(policy, now):
-        return await _drop_oldest(writer, job, summary, policy.count, left)
+        return await _drop_oldest(writer, job, summary, policy.count, budget)
     records = await writer.load(job)
-    gone = excess(records.oldest_first(), policy, now=now)[:left]
-    await writer.change(records.remove(gone))
-    taken = len(gone)
+    to_delete = excess(records.oldest_first(), policy, now=now)[:budget]
+    await writer.change(records.remove(to_delete))
+    pruned = len(to_delete)
 
-    idle = records.summary().idle
-    merging = idle[: max(len(idle) - policy.count, 0)][: left - taken]
+    unmerged = records.summary().idle
+    merging = unmerged[: max(len(unmerged) - policy.count, 0)][: budget - pruned]
     if merging:
         records.merge_limit = merging[-1]
         await writer.set_merge_limit(job, merging[-1])
     await writer.change(records.merge())
-    await _finish(writer, job, records)
-    taken += len(merging)
-    left_over = writer.summaries.get(job)
-    if taken < left and left_over is not None:
-        left_over.settle(policy, due(records.oldest_first(), policy))
-    return taken
+    await _flush_and_summarize(writer, job, records)
+    pruned += len(merging)
+    new_summary = writer.summaries.get(job)
+    if pruned < budget and new_summary is not None:
+        new_summary.settle(policy, due(records.oldest_first(), policy))
+    return pruned
 
 
-async def _drop_oldest(writer: StoreWriter, job: str, summary: Summary, count: int, left: int) -> int:
-    """Delete a job's oldest runs without reading those that stay; return their number."""
-    groups = summary.ran[: len(summary.ran) - count][:left]
+async def _drop_oldest(writer: StoreWriter, job: str, summary: Summary, count: int, budget: int) -> int:
+    """Delete a job's oldest runs without reading the runs that stay. Return the number of deleted executions."""
+    groups = summary.ran[: len(summary.ran) - count][:budget]
     newest_first = await writer.records_after(job, place(groups[-1]))
-    among = set(groups)
-    gone = [record for record in reversed(newest_first) if record.state.ran and record.group in among]
-    rest = {record.group for record in gone[left:]}
-    await writer.change([[(record, None)] for record in gone[:left]])
+    group_set = set(groups)
+    to_delete = [record for record in reversed(newest_first) if record.state.ran and record.group in group_set]
+    unfinished_groups = {record.group for record in to_delete[budget:]}
+    await writer.change([[(record, None)] for record in to_delete[:budget]])
     await writer.flush()
-    del summary.ran[: len(among - rest)]
+    del summary.ran[: len(group_set - unfinished_groups)]
     writer.summaries[job] = summary
-    return len(gone[:left])
+    return len(to_delete[:budget])
 
 
-async def _finish(writer: StoreWriter, job: str, records: JobRecords) -> None:
+async def _flush_and_summarize(writer: StoreWriter, job: str, records: JobRecords) -> None:
     """Commit the changes, and update the job's summary."""
     if not records and writer.merge_limit(job) >= 0:
         await writer.set_merge_limit(job, -1)
@@ -142,62 +115,58 @@ async def _finish(writer: StoreWriter, job: str, records: JobRecords) -> None:
         writer.summaries.pop(job, None)
 
 
-# ---- The history inside the key-value store that the servers share. It needs nothing else, but keeps less.
+# ---- The history itself. It needs no separate database, but keeps less.
 
 T = TypeVar("T")
 
 KEPT = 100
-"""The number of runs kept of each job, and of skipped or missed fires. It is small because a key-value store has little
-room."""
+"""This limit for each job also applies to its skipped or missed fires. It is low because the store has little room."""
 OUTPUT_LIMIT = 16_384
-"""The bytes kept of each output."""
 
-_TRIES = 5
-"""The most attempts at a write while other servers write too."""
+_MAX_WRITE_ATTEMPTS = 5
 
 
 class StoreHistory(History):
-    """A history in `store`, which must be open while the history is. It keeps at most the newest `kept` runs of each
-    job, as many skipped or missed fires, and the last `output_limit` bytes of each output.
+    """A history in `store`, which must be open while the history is open. It keeps at most the newest `max_runs` runs
+    of each job, as many skipped or missed fires, and the last `output_limit` bytes of each output. `HistoryOptions`
+    explains `required_key`.
 
-    Several servers may read and write (see `StoreWriter`). A write that does not fit in one commit becomes visible in
-    parts.
-    """
+    Several servers may read and write (see `StoreHistoryWriter`). A write that does not fit in one commit becomes
+    visible in parts."""
 
     figures_delay = 3600.0
-    """Only a new leader reads them here, and writing them often would fill the store."""
+    """Only a new leader reads the statistics from this backend, and writing them often would fill the store."""
 
     def __init__(
         self, store: Store, keyspace: str, *, landmark: str = "", kept: int = KEPT, output_limit: int = OUTPUT_LIMIT
     ) -> None:
-        """For `landmark` see `HistoryOptions`."""
         self._store = store
         self._keys = HistoryKeys(keyspace)
-        self._landmark = landmark
-        self._kept = self.max_runs = kept
+        self._required_key = landmark
+        self._max_runs = self.max_runs = kept
         self._output_limit = self.max_output = output_limit
         self._reader = Reader(store, self._keys)
         self._writer: StoreWriter | None = None
-        self._turns = Turns(self._record)
+        self._write_queue = Turns(self._record)
 
     def output_limit(self, job: str) -> int:
-        del job
         return self._output_limit
 
     async def open(self) -> None:
         self._writer = None
-        self._turns.start()
+        self._write_queue.start()
 
     async def close(self) -> None:
         """Finish the accepted writes."""
-        await self._turns.stop()
+        await self._write_queue.stop()
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._turns.write(executions, chunks)
+        await self._write_queue.write(executions, chunks)
 
     async def write_output(self, chunk: OutputChunk) -> None:
+        # This bypasses `StoreWriter`, because taking over as the writer would interrupt the leader's writes.
         key = self._keys.output((chunk.job, chunk.group, chunk.attempt, chunk.node))
-        with self._reading():
+        with self._direct_access():
             while True:
                 stored = await self._store.get(key)
                 old = decode_output(stored.value) if stored else ()
@@ -206,119 +175,134 @@ class StoreHistory(History):
                     return
                 guards = [Guard(key, stored.revision if stored else 0)]
                 if stored is None:
-                    guards += await not_emptied(self._store, self._landmark)
-                try:
+                    guards += await not_emptied(self._store, self._required_key)
+                with suppress(Conflict):  # another chunk of the same output has arrived
                     await self._store.commit(guards, [Put(key, new)])
-                except Conflict:  # another chunk of the same output has arrived
-                    continue
-                return
+                    return
 
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
-        with self._reading():
+        with self._direct_access():
             return await self._reader.get((job, group, attempt, node))
 
     async def find(self, external_id: str) -> list[Execution]:
-        with self._reading():
+        with self._direct_access():
             return await self._reader.find(external_id)
 
     async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
         after = None if cursor is None else decode_cursor(cursor)
-        with self._reading():
+        with self._direct_access():
             return await self._reader.query(query, limit, after)
 
     async def count(self, query: Query) -> int:
-        with self._reading():
+        with self._direct_access():
             return await self._reader.count(query)
 
     async def output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         key = (job, group, attempt, node)
-        with self._reading():
+        with self._direct_access():
             stored = await self._reader.outputs([key])
         return read(stored[key], offset, limit, self._output_limit)
 
     async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
-        with self._reading():
+        with self._direct_access():
             stored = await self._reader.outputs(keys)
-        return {key: last_of(stretches, tail, self._output_limit) for key, stretches in stored.items()}
+        return {key: last_of(segments, tail, self._output_limit) for key, segments in stored.items()}
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
         key = (job, group, attempt, node)
-        await self._change(lambda writer: writer.replace_output(key, text, size))
+        await self._enqueue(lambda writer: writer.replace_output(key, text, size))
 
     async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
-        newest = date.fromisoformat(today)
-        dates = [(newest - timedelta(back)).isoformat() for back in reversed(range(days))]
-        with self._reading():
+        dates = recent_dates(days, today)
+        with self._direct_access():
             if not dates:
                 return []
             return await (self._reader.days(dates) if jobs is None else self._reader.days_of(jobs, dates))
 
-    async def delete(self, job: str, *, until: int) -> int:
-        with self._reading():
+    async def delete(self, job: str, *, until: TimeNs) -> int:
+        with self._direct_access():
             await delete_figures(self._store, self._keys.figures, job, until)
-        return await self._change(lambda writer: delete(writer, job, until))
+        return await self._enqueue(lambda writer: delete(writer, job, until))
 
     async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
-        await self._change(lambda writer: rewrite(writer, job, records))
+        await self._enqueue(lambda writer: rewrite(writer, job, records))
 
     async def prune(
-        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: int, batch: int = 1000
+        self, retention: Retention, *, own: Mapping[str, Retention] = NONE_OWN, now: TimeNs, batch: int = 1000
     ) -> bool:
         more = True
         while more and batch > 0:
             part = min(batch, AT_ONCE)
-            more = await self._change(
-                lambda writer, part=part: prune(writer, retention, own, self._kept, self._output_limit, now, part)
-            )
+            more = await self._enqueue(lambda writer, part=part: self._prune_batch(writer, retention, own, now, part))
             batch -= part
         return more
 
+    async def _prune_batch(
+        self, writer: StoreWriter, retention: Retention, overrides: Mapping[str, Retention], now: TimeNs, budget: int
+    ) -> bool:
+        """Do one batch of `prune`. The first calls only read, because deleting needs the summaries of all jobs."""
+        await writer.sweep()
+        if not writer.swept:
+            return True
+        default = self._cap_retention(retention)
+        for job, summary in list(writer.summaries.items()):
+            policy = self._cap_retention(overrides[job]) if job in overrides else default
+            if summary is None or summary.exceeds(policy, now):
+                budget -= max(await _prune_job(writer, job, policy, now, budget), 1)
+                if budget <= 0:
+                    return True
+        return False
+
+    def _cap_retention(self, policy: Retention) -> Retention:
+        failed = None if policy.failed_count is None else min(policy.failed_count, self._max_runs)
+        output = min(policy.output, self._output_limit)
+        return replace(policy, count=min(policy.count, self._max_runs), failed_count=failed, output=output)
+
     async def write_figures(self, figures: Sequence[JobFigures]) -> None:
-        with self._reading():
-            await write_figures(self._store, self._keys.figures, figures, self._landmark)
+        with self._direct_access():
+            await write_figures(self._store, self._keys.figures, figures, self._required_key)
 
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
-        with self._reading():
+        with self._direct_access():
             return await read_figures(self._store, self._keys.figures, jobs)
 
     async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
         prefix = self._keys.figures
-        with self._reading():
+        with self._direct_access():
             page = await self._store.list(prefix, after=prefix + after, limit=limit)
         return [decode_figures(entry.value) for entry in page.entries]
 
     async def _record(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
+        # The first attempt assumes that the records are new. After a conflict, they are read first.
         tries = itertools.count()
-        await self._attempt(lambda writer: writer.write(executions, chunks, sure=next(tries) > 0))
+        await self._run_with_writer(lambda writer: writer.write(executions, chunks, sure=next(tries) > 0))
 
-    async def _change(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
+    async def _enqueue(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
         """Do work after all work that was accepted earlier."""
-        return await self._turns.do(lambda: self._attempt(work))
+        return await self._write_queue.do(lambda: self._run_with_writer(work))
 
-    async def _attempt(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
+    async def _run_with_writer(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
         """Do work, and repeat it if another server writes at the same time."""
-        with _as_history():
-            for _ in range(_TRIES):
-                try:
+        with _translate_store_errors():
+            for _ in range(_MAX_WRITE_ATTEMPTS):
+                with suppress(Conflict):
                     if self._writer is None or self._writer.superseded:
                         self._writer = await StoreWriter.take_over(
-                            self._store, self._keys, self._output_limit, self._landmark
+                            self._store, self._keys, self._output_limit, self._required_key
                         )
                     self._writer.drop()
                     return await work(self._writer)
-                except Conflict:
-                    continue
         raise HistoryError("other servers keep writing to the history: is another leader active?")
 
     @contextmanager
-    def _reading(self) -> Generator[None]:
-        """Do work that needs no `StoreWriter`: reads, and writes of figures, which are safe from several servers."""
-        self._turns.check_open()
-        with _as_history():
+    def _direct_access(self) -> Generator[None]:
+        """Wrap work that needs no `StoreHistoryWriter`: reads, and writes that are safe from several servers."""
+        self._write_queue.check_open()
+        with _translate_store_errors():
             yield
 
 
@@ -327,7 +311,7 @@ def create(options: HistoryOptions) -> History:
 
 
 @contextmanager
-def _as_history() -> Generator[None]:
+def _translate_store_errors() -> Generator[None]:
     """Raise errors of the store as HistoryError."""
     try:
         yield

@@ -1,8 +1,8 @@
-"""Writes to a history in a key-value store, in as few commits as possible.
+"""Writes to a history that lives in the key-value store, in as few commits as possible.
 
-There is one writer at a time. It first puts its own mark in the store, and every commit is guarded by that mark. So
-what the writer has read or written stays true until another one takes over, and a commit with an unknown outcome can't
-succeed after the next mark. Most records are new and need no read: a guard fails if one already exists."""
+There is one writer at a time. It first changes the fencing key, and guards every commit with that key's revision. So
+the writer's caches stay valid until another writer takes over, and a commit with an unknown outcome can't succeed after
+a takeover. Most records are new and need no read, because a guard fails if the record already exists."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import uuid
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from dkronpy.core.model.nodes.order import Key
 from dkronpy.storage.history.output import REPLACED, size_of, with_chunk
 from dkronpy.storage.history.rules import keeps
 from dkronpy.storage.history.store.draft import CommitDraft, not_emptied
@@ -23,74 +24,66 @@ from dkronpy.storage.history.store.keys import (
     decode_totals,
     encode_counter,
 )
-from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put
+from dkronpy.storage.store.contract import Conflict, Guard, OutcomeUnknown, Put, list_all
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from dkronpy.core.model.runs.execution import Execution, OutputChunk, State
     from dkronpy.storage.history.output import Stretches
-    from dkronpy.storage.history.store.keys import Change, HistoryKeys, Key, Step
-    from dkronpy.storage.store.contract import Entry, Store
+    from dkronpy.storage.history.store.keys import Change, HistoryKeys, Step
+    from dkronpy.storage.store.contract import Store
 
-_OUTPUTS_KNOWN: Final = 256
-"""Outputs kept in memory, for executions that still write."""
-_PAGE: Final = 500
+_MAX_CACHED_OUTPUTS: Final = 256
+"""The outputs of running executions are cached, so that appending a chunk needs no read."""
+_PAGE_ENTRIES: Final = 500
 
 
 class StoreWriter:
-    """Writes until another server takes over. For one task at a time.
+    """Writes until another server takes over. Only one task at a time may use it.
 
-    Its methods raise StoreError. After Conflict, start the work again, with a new Writer if this one is `superseded`.
-    """
+    The methods raise StoreError. After a StoreConflictError, repeat the work, with a new writer if `superseded` is
+    set."""
 
-    def __init__(
-        self,
-        store: Store,
-        keys: HistoryKeys,
-        output_limit: int,
-        *,
-        mark: int,
-        totals: Counter[State],
-        merge_limits: dict[str, int],
-    ) -> None:
-        """`mark` is the revision of the writer's mark. `totals` and `merge_limits` were read after it was set."""
+    def __init__(self, store: Store, keys: HistoryKeys, output_limit: int, fencing_revision: int) -> None:
         self._store = store
         self._keys = keys
         self._output_limit = output_limit
-        self._mark = mark
-        self._totals = totals
-        self._merge_limits = merge_limits
+        self._fencing_revision = fencing_revision
+        self._totals: Counter[State] = Counter()
+        self._merge_limits: dict[str, int] = {}
         self._days: dict[str, DayRecord] = {}
         self._outputs: dict[Key, Stretches] = {}
         self._draft = CommitDraft(keys)
-        self._swept: str | None = ""
+        self._scan_position: str | None = ""
         self.summaries: dict[str, Summary | None] = {}
-        """By job. None: the job has changed, and its records must be read again."""
+        """Each job's summary for pruning. None means that the job's records must be read again."""
         self.superseded = False
-        """Another server may have written since, so what this writer knows may be wrong."""
+        """Whether the caches may be wrong, because another server took over or a commit's outcome is unknown."""
 
     @classmethod
-    async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, landmark: str) -> StoreWriter:
-        """Put a new mark in the store and return its writer. The first mark needs the key `landmark`, if given."""
+    async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, required_key: str) -> StoreWriter:
+        """Change the fencing key and return a new writer. The very first writer needs `required_key` to exist."""
         stored = await store.get(keys.writer)
         guards = [Guard(keys.writer, stored.revision if stored else 0)]
         if stored is None:
-            guards += await not_emptied(store, landmark)
-        mark = await store.commit(guards, [Put(keys.writer, uuid.uuid4().hex.encode())])
-        totals = await store.get(keys.totals)
-        counted = Counter(decode_totals(totals.value) if totals else {})
-        entries = await list_all(store, keys.merge_limits)
-        merge_limits = {entry.key[len(keys.merge_limits) :]: int(entry.value) for entry in entries}
-        return cls(store, keys, output_limit, mark=mark, totals=counted, merge_limits=merge_limits)
+            guards += await not_emptied(store, required_key)
+        fencing_revision = await store.commit(guards, [Put(keys.writer, uuid.uuid4().hex.encode())])
+        writer = cls(store, keys, output_limit, fencing_revision)
+        # These reads must follow the commit above, after which the previous writer can change nothing.
+        if totals := await store.get(keys.totals):
+            writer._totals.update(decode_totals(totals.value))
+        for entry in await list_all(store, keys.merge_limits, page_size=_PAGE_ENTRIES):
+            writer._merge_limits[entry.key.removeprefix(keys.merge_limits)] = int(entry.value)
+        return writer
 
     @property
     def swept(self) -> bool:
         """Whether `summaries` has every job."""
-        return self._swept is None
+        return self._scan_position is None
 
     def merge_limit(self, job: str) -> int:
-        """Return the job's merge limit; -1 if it has none."""
+        """Return the run id up to which the job's skipped and missed runs are merged, or -1."""
         return self._merge_limits.get(job, -1)
 
     def drop(self) -> None:
@@ -98,13 +91,14 @@ class StoreWriter:
         self._draft = CommitDraft(self._keys)
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk], *, sure: bool) -> None:
-        """Write as `History.write` does. Unless `sure`, assume that unknown keys are new. Raises Conflict if one is
-        not."""
-        await self._write_output([chunk for chunk in chunks if chunk.data], sure=sure)
-        known = await self._records({execution.key for execution in executions}) if sure else {}
+        """Implement `History.write`. Without `read_first`, assume that the records are new, and raise
+        StoreConflictError if not."""
+        await self._write_output([chunk for chunk in chunks if chunk.data], read_first=sure)
+        known = await self._read_records({execution.key for execution in executions}) if sure else {}
         jobs: dict[str, JobRecords] = {}
         for new in executions:
             if new.job not in jobs and not new.state.ran and new.group <= self.merge_limit(new.job):
+                # This record may have to be merged with its neighbours, which needs all of the job's committed records.
                 await self.flush()
                 jobs[new.job] = await self.load(new.job)
             if new.job in jobs:
@@ -132,7 +126,7 @@ class StoreWriter:
         await self.flush()
 
     async def change(self, steps: Iterable[Step]) -> None:
-        """Do `steps` in order, each within one commit. The last ones may wait for `flush`."""
+        """Apply `steps` in order, without splitting a step across commits. The last steps may wait for `flush`."""
         for step in steps:
             draft = CommitDraft(self._keys)
             for old, new in step:
@@ -140,7 +134,6 @@ class StoreWriter:
             await self._add(draft)
 
     async def set_merge_limit(self, job: str, group: int) -> None:
-        """See `Draft.set_merge_limit`."""
         draft = CommitDraft(self._keys)
         draft.set_merge_limit(job, group)
         await self._add(draft)
@@ -150,17 +143,18 @@ class StoreWriter:
         return JobRecords(await self.records_after(job, ""), self.merge_limit(job))
 
     async def records_after(self, job: str, after: str) -> list[Execution]:
-        """Return the job's records whose places come after `after`, newest first."""
+        """Return the job's records whose sort keys follow `after`, newest first."""
         prefix = self._keys.of_job(job)
-        return [decode_record(entry.value) for entry in await list_all(self._store, prefix, after=prefix + after)]
+        entries = await list_all(self._store, prefix, after=prefix + after, page_size=_PAGE_ENTRIES)
+        return [decode_record(entry.value) for entry in entries]
 
     async def sweep(self) -> None:
         """Read the next records into `summaries`."""
-        if self._swept is None:
+        if self._scan_position is None:
             return
-        page = await self._store.list(self._keys.records, after=self._swept, limit=_PAGE)
-        self._note((None, decode_record(entry.value)) for entry in page.entries)
-        self._swept = page.entries[-1].key if page.more else None
+        page = await self._store.list(self._keys.records, after=self._scan_position, limit=_PAGE_ENTRIES)
+        self._update_summaries((None, decode_record(entry.value)) for entry in page.entries)
+        self._scan_position = page.entries[-1].key if page.more else None
 
     async def flush(self) -> None:
         """Commit the waiting changes."""
@@ -169,11 +163,11 @@ class StoreWriter:
             return
         totals = self._totals.copy()
         totals.update(draft.totals)
-        days = {date: counts.plus(await self._day(date)) for date, counts in draft.days.items()}
+        days = {date: counts.plus(await self._get_day(date)) for date, counts in draft.days.items()}
         counters = [Put(self._keys.days + date, encode_counter(day)) for date, day in days.items()]
         if draft.totals:
             counters.append(Put(self._keys.totals, encode_counter(totals)))
-        guards = [Guard(self._keys.writer, self._mark), *(Guard(key, 0) for key in draft.guards)]
+        guards = [Guard(self._keys.writer, self._fencing_revision), *(Guard(key, 0) for key in draft.guards)]
         try:
             await self._store.commit(guards, [*draft.operations.values(), *counters])
         except OutcomeUnknown:
@@ -185,11 +179,12 @@ class StoreWriter:
         self._totals = totals
         self._days |= days
         self._merge_limits |= draft.merge_limits
-        self._note(draft.changes)
-        for key, stretches in draft.outputs.items():
+        self._update_summaries(draft.changes)
+        for key, segments in draft.outputs.items():
+            # Reinserting moves the key to the end, so the least recently written output is evicted first.
             self._outputs.pop(key, None)
-            self._outputs[key] = stretches
-        while len(self._outputs) > _OUTPUTS_KNOWN:
+            self._outputs[key] = segments
+        while len(self._outputs) > _MAX_CACHED_OUTPUTS:
             del self._outputs[next(iter(self._outputs))]
 
     async def _add(self, step: CommitDraft) -> None:
@@ -197,25 +192,25 @@ class StoreWriter:
             await self.flush()
         self._draft.add(step)
 
-    async def _write_output(self, chunks: Sequence[OutputChunk], *, sure: bool) -> None:
-        """Write output. This comes before the records, so a record's output always exists. Unless `sure`, assume that
-        an output whose first bytes arrive is new."""
-        first: dict[Key, int] = {}
+    async def _write_output(self, chunks: Sequence[OutputChunk], *, read_first: bool) -> None:
+        """Write output, which comes before the records so that a record's output always exists. Without `read_first`,
+        assume that an output is new if its first bytes arrive."""
+        first_offsets: dict[Key, int] = {}
         for chunk in chunks:
-            first.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
-        outputs: dict[Key, Stretches] = {key: self._outputs[key] for key in first if key in self._outputs}
-        unread = [key for key, offset in first.items() if key not in outputs and (sure or offset > 0)]
+            first_offsets.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
+        outputs: dict[Key, Stretches] = {key: self._outputs[key] for key in first_offsets if key in self._outputs}
+        unread = [key for key, offset in first_offsets.items() if key not in outputs and (read_first or offset > 0)]
         stored = await self._store.get_all([self._keys.output(key) for key in unread])
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
         for chunk in chunks:
             key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
             step = CommitDraft(self._keys)
-            stretches = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
-            step.output(key, stretches, absent=key not in outputs)
-            outputs[key] = stretches
+            segments = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
+            step.output(key, segments, absent=key not in outputs)
+            outputs[key] = segments
             await self._add(step)
 
-    def _note(self, changes: Iterable[Change]) -> None:
+    def _update_summaries(self, changes: Iterable[Change]) -> None:
         """Update the summaries with committed changes."""
         for old, new in changes:
             if new is not None and (old is None or old.state.ran is new.state.ran):
@@ -227,24 +222,13 @@ class StoreWriter:
                 if new is None:
                     self._outputs.pop(old.key, None)
 
-    async def _day(self, date: str) -> DayRecord:
+    async def _get_day(self, date: str) -> DayRecord:
         if date not in self._days:
             stored = await self._store.get(self._keys.days + date)
             self._days[date] = decode_day(stored.value) if stored else DayRecord()
         return self._days[date]
 
-    async def _records(self, keys: Iterable[Key]) -> dict[Key, Execution]:
+    async def _read_records(self, keys: Iterable[Key]) -> dict[Key, Execution]:
         stored = await self._store.get_all([self._keys.record(key) for key in keys])
         records = [decode_record(entry.value) for entry in stored if entry]
         return {execution.key: execution for execution in records}
-
-
-async def list_all(store: Store, prefix: str, *, after: str = "") -> list[Entry]:
-    """Return all entries under `prefix` whose keys come after `after`."""
-    entries: list[Entry] = []
-    more = True
-    while more:
-        page = await store.list(prefix, after=entries[-1].key if entries else after, limit=_PAGE)
-        entries += page.entries
-        more = page.more
-    return entries

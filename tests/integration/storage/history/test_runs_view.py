@@ -171,7 +171,7 @@ async def test_a_database_that_rejects_views(caplog: pytest.LogCaptureFixture) -
     assert await history.find("u-1") == [RUNS[1]]
     await history.close()
     (line,) = caplog.messages
-    assert line.startswith("the history has no view `runs` for queries in SQL, because the database rejects it: ")
+    assert "no view `runs`" in line
     assert "CREATE VIEW" in line
 
 

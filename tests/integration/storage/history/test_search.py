@@ -85,7 +85,7 @@ async def test_finds_text_that_spans_chunks(history: History) -> None:
 
 async def test_search_examines_a_few_executions_per_call(history: History, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each call continues right after the last examined execution, even within a group."""
-    monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 3)
+    monkeypatch.setattr("dkronpy.storage.history.sql.tables._MAX_SCANNED_EXECUTIONS", 3)
     runs = [
         ran(job, T0 + n, state, node=node, output_size=9)
         for n, job, (node, state) in product(

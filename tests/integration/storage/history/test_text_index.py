@@ -17,7 +17,7 @@ from dkronpy.storage.history.output import store_chunks
 from dkronpy.storage.history.recording import write_executions
 from dkronpy.storage.history.search import Criteria, filtered, search
 from dkronpy.storage.history.sql.tables import SqlTables
-from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _result
+from dkronpy.storage.history.sqlite.history import SqliteConnection, SqliteHistory, _run_without_loop
 from dkronpy.storage.history.text import Needle
 from tests.conftest import seeds
 from tests.integration.storage.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
@@ -45,8 +45,8 @@ async def history(kind: Any, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[
         ("indexed_tables", "BLOCK", 3),
         ("indexed_tables", "STEP", 12),
         ("indexed_tables", "AT_ONCE", 4),
-        ("tables", "_EXAMINED", 5),
-        ("tables", "_SPANS", 2),
+        ("tables", "_MAX_SCANNED_EXECUTIONS", 5),
+        ("tables", "_MAX_SCANNED_SPANS", 2),
     ):
         monkeypatch.setattr(f"dkronpy.storage.history.sql.{module}.{name}", value)
     async with kind(60) as made:
@@ -172,7 +172,7 @@ async def test_the_index_shrinks_with_the_history(history: History) -> None:
 async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 3)
     monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 6)
-    monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 2)
+    monkeypatch.setattr("dkronpy.storage.history.sql.tables._MAX_SCANNED_EXECUTIONS", 2)
     async with kind(10_000_000) as history:
         runs = [ran("a", T0 + n, output_size=500_000 if n == 1 else 5) for n in range(12)]
         numbers = b" ".join(b"%d" % n for n in range(70_000))
@@ -196,7 +196,9 @@ async def test_what_an_older_release_writes_is_found(history: Any) -> None:
 
     def older(work: Any) -> Any:
         if isinstance(history, SqliteHistory):
-            return history._database.write(lambda connection: _result(work(SqlTables(SqliteConnection(connection)))))
+            return history._database.write(
+                lambda connection: _run_without_loop(work(SqlTables(SqliteConnection(connection))))
+            )
         return history._write(lambda tables: work(SqlTables(tables._sql)))
 
     await older(lambda tables: write_executions(tables, [running]))
@@ -226,7 +228,7 @@ async def test_indexes_the_history_of_a_release(released: Path, monkeypatch: pyt
         before = {text: await found(history, Query(), text, 3) for text in texts}
         monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.STEP", 2)
         monkeypatch.setattr("dkronpy.storage.history.sql.indexed_tables.BLOCK", 1)
-        monkeypatch.setattr("dkronpy.storage.history.sql.tables._EXAMINED", 1)
+        monkeypatch.setattr("dkronpy.storage.history.sql.tables._MAX_SCANNED_EXECUTIONS", 1)
         await index(history)
         assert await blocks(history)
         assert {text: await found(history, Query(), text, 3) for text in texts} == before

@@ -155,7 +155,7 @@ async def test_what_the_server_or_the_client_rejects(guarded: Guarded, tmp_path:
     Authority("another").write(tmp_path)
     history = guarded.history()
     await history.open()
-    with pytest.raises(HistoryAway, match="must name the CA that signed the server's certificate"):
+    with pytest.raises(HistoryAway, match=r"URL.* CA "):
         await history.count(Query())
     await history.close()
 

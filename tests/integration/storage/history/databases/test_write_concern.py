@@ -90,7 +90,7 @@ async def test_is_an_error_while_it_lasts(history: MongoHistory, monkeypatch: py
     with monkeypatch.context() as patch:
         unacknowledged(patch)
         patch.setattr(AsyncCollection, "update_one", rejected)
-        with pytest.raises(HistoryAway, match="a majority of the replica set must have each write"):
+        with pytest.raises(HistoryAway, match=r"majority.*replica set"):
             await history.write([RUN], [])
     await history.write([RUN], [])
     assert (await history.stats(1, today="2023-11-14"))[0].success == 1
