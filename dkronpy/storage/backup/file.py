@@ -1,4 +1,4 @@
-"""The file of a backup: lines of JSON, compressed with gzip. The last line has counts and a checksum."""
+"""Reads and writes backup files: JSON lines, compressed with gzip. The last line has counts and a checksum."""
 
 from __future__ import annotations
 
@@ -23,8 +23,7 @@ if TYPE_CHECKING:
 
 FORMAT: Final = 1
 HEAD: Final = 4096
-"""The most bytes in the first line."""
-_COPY: Final = "copy the original again, in binary mode"
+_COPY_HINT: Final = "copy the original again, in binary mode"
 
 
 class BackupError(Exception):
@@ -57,19 +56,20 @@ class Run(msgspec.Struct, frozen=True, tag="execution"):
 
 
 class Piece(msgspec.Struct, frozen=True, tag="output"):
-    """The stored output of an execution."""
+    """A chunk of an execution's output."""
 
     chunk: OutputChunk
 
 
 class Counted(msgspec.Struct, frozen=True, tag="figures"):
-    """The figures of a job, with its digests."""
+    """The statistics of a job."""
 
     figures: JobFigures
 
 
 class End(msgspec.Struct, frozen=True, tag="end"):
-    """The last line: the number of lines of each kind, and the SHA-256 (hex) of all bytes before it."""
+    """The last line: the number of lines of each kind, and the SHA-256 (hex) of all bytes before it. `figures` counts
+    the lines with statistics."""
 
     values: int
     executions: int
@@ -89,68 +89,68 @@ class BackupWriter:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._part = path.with_name(f"{path.name}.part")
-        self._sum = hashlib.sha256()
-        self._counts = Counter[str]()
+        self._temp_path = path.with_name(f"{path.name}.part")
+        self._checksum = hashlib.sha256()
+        self._counts = Counter[type]()
 
     def __enter__(self) -> Self:
         try:
-            self._raw = os.fdopen(os.open(self._part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
+            self._raw = os.fdopen(os.open(self._temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
         except OSError as error:
-            raise BackupError(f"can't write {self._part}: {error.strerror}") from error
+            raise BackupError(f"can't write {self._temp_path}: {error.strerror}") from error
         self._file = gzip.GzipFile(self._path.name, "wb", 6, self._raw)
         return self
 
     def write(self, line: Line) -> None:
         data = _encode(line) + b"\n"
-        self._sum.update(data)
-        self._counts[type(line).__name__] += 1
+        self._checksum.update(data)
+        self._counts[type(line)] += 1
         try:
             self._file.write(data)
         except OSError as error:
-            raise BackupError(f"can't write {self._part}: {error.strerror}") from error
+            raise BackupError(f"can't write {self._temp_path}: {error.strerror}") from error
 
     def finish(self) -> End:
         """Write the last line, flush the file to the disk, and move it to its path."""
-        end = _end(self._counts, self._sum.hexdigest())
+        end = _build_trailer(self._counts, self._checksum.hexdigest())
         self.write(end)
         try:
             self._file.close()
             self._raw.flush()
             os.fsync(self._raw.fileno())
-            self._part.replace(self._path)
+            self._temp_path.replace(self._path)
         except OSError as error:
             raise BackupError(f"can't write {self._path}: {error.strerror}") from error
         return end
 
     def __exit__(self, *_: object) -> None:
         self._raw.close()
-        self._part.unlink(missing_ok=True)
+        self._temp_path.unlink(missing_ok=True)
 
 
-def _end(counts: Counter[str], sha256: str) -> End:
-    return End(*(counts[kind.__name__] for kind in (Value, Run, Piece, Counted)), sha256=sha256)
+def _build_trailer(counts: Counter[type], sha256: str) -> End:
+    return End(*(counts[kind] for kind in (Value, Run, Piece, Counted)), sha256=sha256)
 
 
 def read(path: Path) -> Iterator[Line]:
-    """Yield all lines of a backup except the last. It may have been decompressed. Raises BackupError if the file is not
-    a backup, is damaged or is incomplete. That is only certain once all lines have been read."""
+    """Yield all lines of a backup except the last. The file may be compressed or not. Raises BackupError if it is not a
+    backup, is damaged or is incomplete, so the lines can only be trusted once all of them have been read."""
     try:
         with path.open("rb") as file:
             head = file.peek(HEAD)[:HEAD]
             content = gzip.GzipFile(fileobj=file) if head.startswith(GZIP) else file
-            yield from _lines(content, path, head)
+            yield from _parse_lines(content, path, head)
     except EOFError:
-        raise _incomplete(path) from None
+        raise _incomplete_error(path) from None
     except (gzip.BadGzipFile, zlib.error, msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise BackupError(f"{path} is damaged: {error}; {_COPY}") from error
+        raise BackupError(f"{path} is damaged: {error}; {_COPY_HINT}") from error
     except OSError as error:
         raise BackupError(f"can't read {path}: {error.strerror or error}") from error
 
 
-def _lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Line]:
-    total = hashlib.sha256()
-    counts = Counter[str]()
+def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Line]:
+    checksum = hashlib.sha256()
+    counts = Counter[type]()
     data = file.readline(HEAD).removeprefix(BOM_UTF8)  # limited, because another file may have no line ends
     if not data.startswith(BACKUP):
         kind = kind_of_bytes(head, str(path))
@@ -158,23 +158,23 @@ def _lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Line]:
     while data:
         line = _decode(data)
         match line:
-            case Header(format=kind) if kind > FORMAT:
+            case Header(format=format_version) if format_version > FORMAT:
                 raise BackupError(
                     f"{path} was written by version {line.version}: restore it with that version or a later one"
                 )
             case End():
-                if line != _end(counts, total.hexdigest()):
-                    raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY}")
+                if line != _build_trailer(counts, checksum.hexdigest()):
+                    raise BackupError(f"{path} is damaged: its checksum does not match; {_COPY_HINT}")
                 if file.read(1):  # this also checks gzip's own checksum
-                    raise BackupError(f"{path} is damaged: there is data after its end; {_COPY}")
+                    raise BackupError(f"{path} is damaged: there is data after its end; {_COPY_HINT}")
                 return
             case _:
-                total.update(data)
-                counts[type(line).__name__] += 1
+                checksum.update(data)
+                counts[type(line)] += 1
                 yield line
         data = file.readline()
-    raise _incomplete(path)
+    raise _incomplete_error(path)
 
 
-def _incomplete(path: Path) -> BackupError:
-    return BackupError(f"{path} is incomplete: its end is missing; {_COPY}")
+def _incomplete_error(path: Path) -> BackupError:
+    return BackupError(f"{path} is incomplete: its end is missing; {_COPY_HINT}")

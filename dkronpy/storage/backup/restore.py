@@ -1,36 +1,35 @@
-"""Restores a backup into a store and a history that no server uses. Jobs are written last, so a server that starts too
-early does not fire them."""
+"""Restores a backup into a store and a history that no server uses. Jobs are written last, so that a server that starts
+too early does not run them."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.auth.activity import AuditEntry
-from dkronpy.core.model.records import LEASE, Epoch, Pause
+from dkronpy.core.model.records import LEASE, Pause
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.figures import JobFigures
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.backup.file import BackupError, Counted, Piece, Run, Value, read
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import Backup
 from dkronpy.storage.history.contract import AuditQuery, History, Query
-from dkronpy.storage.store.contract import MAX_PARTS, Delete, Operation, Put, Store
+from dkronpy.storage.history.rules import HIGHEST
+from dkronpy.storage.store.contract import MAX_PARTS, Delete, Operation, Put, Store, batches
 
 AHEAD: Final = 1000
-"""The amount by which to raise the epoch. Nodes may have seen newer leaders since the backup, and only obey a higher
-epoch."""
-_BYTES_AT_ONCE: Final = 200_000
-"""The most bytes in one commit: well below every store's limit, whatever its overhead for keys."""
-_FOREVER: Final = (1 << 63) - 1
-_AFTER_ALL: Final = "~"
-"""Follows the ids of all acts."""
-_RECORDS_AT_ONCE: Final = 100
-_OUTPUT_AT_ONCE: Final = 1_000_000
-"""Bytes of output in one write."""
+"""The epoch, which counts the changes of leader, is raised by this much. Nodes may have seen newer leaders since the
+backup, and they only obey a higher epoch."""
+_MAX_COMMIT_BYTES: Final = 200_000
+"""This is well below every store's limit, whatever its overhead for keys."""
+_AFTER_ALL_AUDIT_IDS: Final = "~"
+_RECORDS_PER_WRITE: Final = 100
+_OUTPUT_BYTES_PER_WRITE: Final = 1_000_000
 
 
 async def restore(
@@ -41,18 +40,18 @@ async def restore(
     *,
     overwrite: bool,
     progress: Callable[[int], None],
-    paused_at: int | None = None,
+    paused_at: TimeNs | None = None,
 ) -> int:
-    """Restore everything. Calls `progress(lines written)` on the way, and returns the total. With `paused_at` (ns), a
-    pause under which nothing of the backup starts replaces the backup's own.
+    """Restore everything, and return the number of lines written. `progress` gets the number so far. With `paused_at`,
+    scheduling is paused from that time on, instead of by the backup's own pause, so that nothing starts.
 
-    Raises BackupError, StoreError and HistoryError. After the latter two, the target may contain a part of the backup,
+    Raises BackupError, StoreError or HistoryError. After the latter two, the target may contain a part of the backup,
     and the next restore needs `overwrite`."""
     for _ in read(path):  # verify the checksum, which is at the end
         pass
     await _check_no_leader(store, keys)
     await _make_empty(store, history, keys, overwrite=overwrite)
-    done = await _write_history(path, history, progress) + await _write_acts(path, history, keys)
+    line_count = await _write_history(path, history, progress) + await _write_audit_events(path, history, keys)
     if paused_at is not None:
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
         await store.commit([], [Put(keys.pause(), encode(pause))])
@@ -60,58 +59,48 @@ async def restore(
     first: list[Operation] = []
     last: list[Operation] = []
     for line in read(path):
-        if isinstance(line, Value) and not _moves(line, history, keys):
+        if isinstance(line, Value) and not _belongs_in_history(line, history, keys):
             put = Put(keys.root + line.key, line.value)
             if put.key == keys.pause() and paused_at is not None:
                 continue
             if put.key == keys.epoch():
-                put = Put(put.key, encode(_raised(keys.epoch.decode(put.value))))
-            if put.key == keys.zone():  # the host that it followed may be another one now
+                epoch = keys.epoch.decode(put.value)
+                put = Put(put.key, encode(msgspec.structs.replace(epoch, epoch=epoch.epoch + AHEAD)))
+            if put.key == keys.zone():  # stop following a host's time zone, because the hosts may be different now
                 put = Put(put.key, encode(keys.zone.decode(put.value).pinned))
-            (last if keys.split(put.key)[0] in last_kinds else first).append(put)
-    for part in (*_parts(first), *_parts(last)):
+            phase = last if keys.split(put.key)[0] in last_kinds else first
+            phase.append(put)
+    for part in batches(first, MAX_PARTS, _MAX_COMMIT_BYTES) + batches(last, MAX_PARTS, _MAX_COMMIT_BYTES):
         await store.commit([], part)
-        done += len(part)
-        progress(done)
-    return done
+        line_count += len(part)
+        progress(line_count)
+    return line_count
 
 
-def _moves(value: Value, history: History, keys: Keys) -> bool:
-    """Whether a value of the store belongs into the history: the store only has room for the latest acts."""
+def _belongs_in_history(value: Value, history: History, keys: Keys) -> bool:
+    """Return whether a value is an audit event that goes to the history. The store only has room for recent events."""
     return history.acts is not None and keys.split(keys.root + value.key)[0] == keys.audit_entry.name
 
 
-async def _write_acts(path: Path, history: History, keys: Keys) -> int:
-    """Write the acts to the history, and return their number."""
-    done, acts = 0, dict[str, AuditEntry]()
-    for line in read(path):
-        if isinstance(line, Value) and _moves(line, history, keys):
-            acts[keys.split(keys.root + line.key)[1]] = keys.audit_entry.decode(line.value)
-            done += 1
-            if len(acts) >= _RECORDS_AT_ONCE:
-                await _flush(acts, history)
-    await _flush(acts, history)
-    return done
-
-
-async def _flush(acts: dict[str, AuditEntry], history: History) -> None:
-    if acts and history.acts is not None:
-        await history.acts.write(acts)
-    acts.clear()
-
-
-def _raised(epoch: Epoch) -> Epoch:
-    return msgspec.structs.replace(epoch, epoch=epoch.epoch + AHEAD)
+async def _write_audit_events(path: Path, history: History, keys: Keys) -> int:
+    """Write the audit events to the history, and return their number."""
+    values = (line for line in read(path) if isinstance(line, Value) and _belongs_in_history(line, history, keys))
+    events = ((keys.split(keys.root + line.key)[1], keys.audit_entry.decode(line.value)) for line in values)
+    line_count = 0
+    while history.acts is not None and (batch := dict(islice(events, _RECORDS_PER_WRITE))):
+        await history.acts.write(batch)
+        line_count += len(batch)
+    return line_count
 
 
 async def _check_no_leader(store: Store, keys: Keys) -> None:
-    """Raises BackupError if a leader renews its lease."""
+    """Raise BackupError if a leader is renewing its lease in this store."""
     before = await store.get(keys.lease())
     if before is None:
         return
     lease = keys.lease.decode(before.value)
-    end = asyncio.get_running_loop().time() + LEASE
-    while not lease.released and asyncio.get_running_loop().time() < end:
+    deadline = asyncio.get_running_loop().time() + LEASE
+    while not lease.released and asyncio.get_running_loop().time() < deadline:
         await asyncio.sleep(0.1)
         if await store.get(keys.lease()) != before:
             raise BackupError("servers are using this store: stop them all, then restore")
@@ -119,39 +108,41 @@ async def _check_no_leader(store: Store, keys: Keys) -> None:
 
 async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: bool) -> None:
     """Make sure that store and history are empty. Raises BackupError if they are not, unless `overwrite` is set."""
-    full = False
+    has_data = False
     while entries := (await store.list(keys.root, limit=MAX_PARTS)).entries:
-        full = full or any(entry.key != keys.lease() for entry in entries)
-        if full and not overwrite:
+        has_data = has_data or any(entry.key != keys.lease() for entry in entries)
+        if has_data and not overwrite:
             raise BackupError(f"the keyspace {keys.root[:-1]} is not empty: name another one, or use --overwrite")
         await store.commit([], [Delete(entry.key) for entry in entries])
+
+    def require_overwrite() -> None:
+        if not overwrite:
+            raise BackupError("the history is not empty: name another one, or use --overwrite")
+
     while executions := (await history.query(Query(), limit=1)).executions:
-        if not overwrite:
-            raise BackupError("the history is not empty: name another one, or use --overwrite")
-        await history.delete(executions[0].job, until=_FOREVER)
+        require_overwrite()
+        await history.delete(executions[0].job, until=HIGHEST)
     while history.acts is not None and await history.acts.newest(AuditQuery(), 1):
-        if not overwrite:
-            raise BackupError("the history is not empty: name another one, or use --overwrite")
-        await history.acts.prune(_AFTER_ALL)
-    while figures := await history.figures(limit=1):
-        if not overwrite:
-            raise BackupError("the history is not empty: name another one, or use --overwrite")
-        await history.delete(figures[0].job, until=_FOREVER)
+        require_overwrite()
+        await history.acts.prune(_AFTER_ALL_AUDIT_IDS)
+    while statistics := await history.figures(limit=1):
+        require_overwrite()
+        await history.delete(statistics[0].job, until=HIGHEST)
 
 
 async def _write_history(path: Path, history: History, progress: Callable[[int], None]) -> int:
     executions: list[Execution] = []
     chunks: list[OutputChunk] = []
-    figures: list[JobFigures] = []
-    done = size = 0
+    statistics: list[JobFigures] = []
+    line_count = size = 0
 
     async def write() -> None:
-        nonlocal done, size
+        nonlocal line_count, size
         await history.write(executions, chunks)
-        await history.write_figures(figures)
-        done += len(executions) + len(chunks) + len(figures)
+        await history.write_figures(statistics)
+        line_count += len(executions) + len(chunks) + len(statistics)
         size = 0
-        for written in (executions, chunks, figures):
+        for written in (executions, chunks, statistics):
             written.clear()
 
     for line in read(path):
@@ -161,28 +152,12 @@ async def _write_history(path: Path, history: History, progress: Callable[[int],
             case Piece(chunk):
                 chunks.append(chunk)
                 size += len(chunk.data)
-            case Counted(of):
-                figures.append(of)
+            case Counted(job_statistics):
+                statistics.append(job_statistics)
             case _:
                 continue
-        if len(executions) + len(chunks) + len(figures) >= _RECORDS_AT_ONCE or size >= _OUTPUT_AT_ONCE:
+        if len(executions) + len(chunks) + len(statistics) >= _RECORDS_PER_WRITE or size >= _OUTPUT_BYTES_PER_WRITE:
             await write()
-            progress(done)
+            progress(line_count)
     await write()
-    return done
-
-
-def _parts(operations: Iterable[Operation]) -> Iterator[list[Operation]]:
-    """Yield operations in parts that fit in one commit each."""
-    part: list[Operation] = []
-    size = 0
-    for operation in operations:
-        length = len(operation.key.encode()) + (len(operation.value) if isinstance(operation, Put) else 0)
-        if part and (len(part) == MAX_PARTS or size + length > _BYTES_AT_ONCE):
-            yield part
-            part = []
-            size = 0
-        part.append(operation)
-        size += length
-    if part:
-        yield part
+    return line_count

@@ -1,8 +1,8 @@
-"""Takes a backup: the store at one revision, and the part of the history that belongs to it.
+"""Takes a backup: the store at one revision, and the part of the history that belongs to that revision.
 
-Servers may keep writing. So the store is listed page by page, then a mark is written, and a watch from the first page
-on supplies all changes up to the mark. The result is the state at the mark. The history is read afterwards, without
-executions that the restored store would decide or start again."""
+Servers may keep writing. So the store is listed page by page, then a marker is written, and a watch from the first page
+on supplies all changes up to the marker. The history is read afterwards, without the executions that a restored cluster
+would schedule or start again. A fire is a time at which a job is due, and a `group` is the id of a run."""
 
 from __future__ import annotations
 
@@ -25,19 +25,18 @@ from dkronpy.core.planner.timing.fires import compiled, next_fire
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import shared_zone
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.kinds import Backup
 from dkronpy.storage.history.contract import AuditQuery, History, Query
-from dkronpy.storage.store.contract import Compacted, Delete, Entry, Event, Put, Store
+from dkronpy.storage.store.contract import Compacted, Delete, Event, Put, Store, list_all
 
 PAGE = 1000
 WHOLE = 1 << 31
 """A page size that lists all keys at once, and so at one revision."""
-_AT_ONCE = 50
-"""The number of executions whose outputs are read together."""
-_PIECE = 256_000
-"""Bytes of output in one line."""
+_RECORDS_PER_READ = 50
+_OUTPUT_BYTES_PER_LINE = 256_000
 
 
 async def take(
@@ -47,79 +46,85 @@ async def take(
     write: Callable[[Line], None],
     *,
     backend: str,
-    now: int,
+    now: TimeNs,
     page: int = PAGE,
     progress: Callable[[int], None],
 ) -> None:
-    """Pass everything as lines to `write`. Calls `progress(lines so far)`. Use WHOLE as `page` for a store that another
-    process writes and that can only be watched from that process. Raises StoreError and HistoryError."""
-    values, revision = await _state(store, keys, page)
+    """Pass the backup line by line to `write`, and the number of lines so far to `progress`. Use
+    `UNLIMITED_PAGE_ENTRIES` as `page` if another process writes the store and this process can't watch it. Raises
+    StoreError or HistoryError."""
+    values, revision = await _read_store(store, keys, page)
     write(Header(FORMAT, __version__, rfc3339(now), backend, keys.root[:-1], revision))
     for key, value in values.items():
         write(Value(key, value))
-    lines = len(values) + await _write_acts(history, keys, values, write)
-    cut = _Cut.of(values, keys)
-    for start in range(0, len(cut.in_flight), _AT_ONCE):
-        part = list(cut.in_flight)[start : start + _AT_ONCE]
+    lines = len(values) + await _write_audit_events(history, keys, values, write)
+    snapshot = _BackupSnapshot.from_values(values, keys)
+    for start in range(0, len(snapshot.in_flight), _RECORDS_PER_READ):
+        part = list(snapshot.in_flight)[start : start + _RECORDS_PER_READ]
         lines += await _write_outputs(history, part, write)
     cursor: str | None = ""
     while cursor is not None:
-        part = await history.query(Query(), limit=_AT_ONCE, cursor=cursor or None)
-        kept = [execution for execution in part.executions if cut.keeps(execution)]
+        part = await history.query(Query(), limit=_RECORDS_PER_READ, cursor=cursor or None)
+        kept = [execution for execution in part.executions if snapshot.includes(execution)]
         for execution in kept:
             write(Run(execution))
         with_output = [
-            execution.key for execution in kept if execution.output_size and execution.key not in cut.in_flight
+            execution.key for execution in kept if execution.output_size and execution.key not in snapshot.in_flight
         ]
         lines += len(kept) + await _write_outputs(history, with_output, write)
         progress(lines)
         cursor = part.cursor
     after = ""
-    while figures := await history.figures(after=after, limit=_AT_ONCE):
-        counted = [of for of in map(cut.counted, figures) if of is not None]
-        for of in counted:
-            write(Counted(of))
-        lines += len(counted)
+    while statistics := await history.figures(after=after, limit=_RECORDS_PER_READ):
+        aligned = [
+            job_statistics
+            for job_statistics in map(snapshot.align_statistics, statistics)
+            if job_statistics is not None
+        ]
+        for job_statistics in aligned:
+            write(Counted(job_statistics))
+        lines += len(aligned)
         progress(lines)
-        after = figures[-1].job
+        after = statistics[-1].job
 
 
-async def _write_acts(history: History, keys: Keys, values: Collection[str], write: Callable[[Line], None]) -> int:
-    """Write the acts that have moved to the history as if they were still in the store."""
+async def _write_audit_events(
+    history: History, keys: Keys, values: Collection[str], write: Callable[[Line], None]
+) -> int:
+    """Write the audit events that have moved to the history as if they were still in the store."""
     lines, query = 0, AuditQuery()
     while history.acts is not None and (entries := await history.acts.newest(query, PAGE)):
-        for id, act in entries:
+        for id, audit_event in entries:
             if (key := keys.audit_entry(id)[len(keys.root) :]) not in values:
-                write(Value(key, encode(act)))
+                write(Value(key, encode(audit_event)))
                 lines += 1
         query = AuditQuery(before=entries[-1][0])
     return lines
 
 
 async def _write_outputs(history: History, keys: Sequence[Key], write: Callable[[Line], None]) -> int:
-    ends = await history.outputs(keys, tail=_PIECE) if keys else {}
+    tails = await history.outputs(keys, tail=_OUTPUT_BYTES_PER_LINE) if keys else {}
     lines = 0
-    for key, end in ends.items():
-        place = 0
-        while place < end.start:
-            part = await history.output(*key, offset=place, limit=min(_PIECE, end.start - place))
-            if not part.data or part.start >= end.start:
+    for key, tail in tails.items():
+        offset = 0
+        while offset < tail.start:
+            part = await history.output(*key, offset=offset, limit=min(_OUTPUT_BYTES_PER_LINE, tail.start - offset))
+            if not part.data or part.start >= tail.start:
                 break
             write(Piece(OutputChunk(*key, part.start, part.data)))
             lines += 1
-            place = part.start + len(part.data)
-        if end.data:
-            write(Piece(OutputChunk(*key, end.start, end.data)))
+            offset = part.start + len(part.data)
+        if tail.data:
+            write(Piece(OutputChunk(*key, tail.start, tail.data)))
             lines += 1
     return lines
 
 
-async def _state(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
-    """Return all values by key, without the keyspace, and their revision. The kinds that no backup has are left
-    out."""
+async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
+    """Return the values that belong in a backup, by key without the keyspace, and their revision."""
     while True:
         try:
-            stored, revision = await _listed(store, keys, page)
+            stored, revision = await _read_consistent(store, keys, page)
             break
         except Compacted:  # listing took longer than the store keeps changes: start again
             continue
@@ -128,31 +133,29 @@ async def _state(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes],
     return {key.removeprefix(keys.root): stored[key] for key in kept}, revision
 
 
-async def _listed(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
+async def _read_consistent(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
     first = await store.list(keys.root, limit=page)
-    entries: dict[str, Entry] = {entry.key: entry for entry in first.entries}
+    stored = {entry.key: entry.value for entry in first.entries}
     if not first.more:
-        return {key: entry.value for key, entry in entries.items()}, first.revision
-    more, after = True, first.entries[-1].key
-    while more:
-        listed = await store.list(keys.root, after=after, limit=page)
-        entries.update((entry.key, entry) for entry in listed.entries)
-        more, after = listed.more, listed.entries[-1].key if listed.entries else after
-    stored = {key: entry.value for key, entry in entries.items()}
-    mark = uuid.uuid4().hex.encode()
-    await store.commit([], [Put(keys.backup, mark)])
+        return stored, first.revision
+    for entry in await list_all(store, keys.root, after=first.entries[-1].key, page_size=page):
+        stored[entry.key] = entry.value
+    marker = uuid.uuid4().hex.encode()
+    await store.commit([], [Put(keys.backup, marker)])
     try:
-        return stored, await _caught_up(store.watch(keys.root, first.revision), stored, keys.backup, mark)
+        return stored, await _apply_until_marker(store.watch(keys.root, first.revision), stored, keys.backup, marker)
     finally:
         await store.commit([], [Delete(keys.backup)])
 
 
-async def _caught_up(changes: AsyncIterator[Sequence[Event]], stored: dict[str, bytes], key: str, mark: bytes) -> int:
-    """Apply changes up to the one that sets the mark, and return its revision."""
+async def _apply_until_marker(
+    changes: AsyncIterator[Sequence[Event]], stored: dict[str, bytes], key: str, marker: bytes
+) -> int:
+    """Apply changes to `stored` until `key` is set to `marker`, and return the revision of that change."""
     try:
         async for events in changes:
             for event in events:
-                if event.key == key and event.value == mark:
+                if event.key == key and event.value == marker:
                     return event.revision
                 if event.value is None:
                     stored.pop(event.key, None)
@@ -165,21 +168,21 @@ async def _caught_up(changes: AsyncIterator[Sequence[Event]], stored: dict[str, 
 
 
 @dataclass(frozen=True, slots=True)
-class _Cut:
+class _BackupSnapshot:
     """Decides which executions of the history belong to a state of the store."""
 
     cursor: Cursor
+    """The record of how far the leader had decided the fires."""
     jobs: Mapping[str, Job]
     states: Mapping[str, JobState]
     in_flight: Mapping[Key, Execution]
-    """Executions in the store."""
     backfills: Mapping[str, Backfill]
     groups: frozenset[tuple[str, int]]
-    """Runs in flight or requested in the store. The restored store decides their further attempts again."""
+    """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
     zone: ClusterZone | None
 
     @classmethod
-    def of(cls, values: Mapping[str, bytes], keys: Keys) -> _Cut:
+    def from_values(cls, values: Mapping[str, bytes], keys: Keys) -> _BackupSnapshot:
         cursor, zone = Cursor(1 << 63), None
         jobs: dict[str, Job] = {}
         states: dict[str, JobState] = {}
@@ -209,48 +212,53 @@ class _Cut:
                     continue
         return cls(cursor, jobs, states, in_flight, backfills, frozenset(groups), zone)
 
-    def keeps(self, execution: Execution) -> bool:
-        """Whether the restored store will not decide or start this execution again."""
+    def includes(self, execution: Execution) -> bool:
+        """Return whether the execution belongs in the backup, because a restored cluster will not repeat it."""
         stored = self.in_flight.get(execution.key)
         if stored is not None:
             return stored.state.final
-        fire = execution.fire if execution.reported else execution.group  # a run elsewhere has a group of its own
+        fire = execution.fire if execution.reported else execution.group  # an external run's group is not its fire
         if not self.groups.isdisjoint({(execution.job, execution.group), (execution.job, fire)}):
             return False
         if execution.trigger is Trigger.BACKFILL:
-            return not self._backfill_pending(execution)
-        return execution.trigger is not Trigger.SCHEDULE or not self._undecided(execution.job, fire)
+            return not self._is_backfill_pending(execution)
+        return execution.trigger is not Trigger.SCHEDULE or not self._is_undecided(execution.job, fire)
 
-    def counted(self, of: JobFigures) -> JobFigures | None:
-        """Return the job's figures in a form that the restored store can continue; None if the store has none of the
-        same origin. Digests may include more runs than the store's state. They are kept, because those runs
-        happened."""
-        state = self.states.get(of.job)
-        if state is None or state.figures.origin != of.figures.origin:
+    def align_statistics(self, job_statistics: JobFigures) -> JobFigures | None:
+        """Return a job's statistics in a form that a restored cluster can continue, or None if the store's counters
+        were reset in between. Counters that are ahead of the store are set back. The distributions of durations and
+        delays keep the extra runs, because those runs did happen."""
+        state = self.states.get(job_statistics.job)
+        if state is None or state.figures.origin != job_statistics.figures.origin:
             return None
-        if of.figures.age <= state.figures.age:
-            return of
-        figures = msgspec.structs.replace(state.figures, recent=b"")
+        if job_statistics.figures.age <= state.figures.age:
+            return job_statistics
+        statistics = msgspec.structs.replace(state.figures, recent=b"")
         return msgspec.structs.replace(
-            of, success=state.success_count, failed=state.error_count, figures=figures, last=last_of(state)
+            job_statistics,
+            success=state.success_count,
+            failed=state.error_count,
+            figures=statistics,
+            last=last_of(state),
         )
 
-    def _backfill_pending(self, execution: Execution) -> bool:
-        """Whether a backfill still has to start this fire."""
+    def _is_backfill_pending(self, execution: Execution) -> bool:
+        """Return whether a backfill still has to start this fire."""
         backfill, state = self.backfills.get(execution.job), self.states.get(execution.job, JobState())
         if backfill is None or execution.origin is None or execution.origin.asked != backfill.since:
             return False
         return execution.fire in backfill.fires[progress_of(backfill, state).started :]
 
-    def _undecided(self, name: str, fire: int) -> bool:
-        """Whether the leader still has to decide this fire after the restore."""
+    def _is_undecided(self, name: str, fire: TimeNs) -> bool:
+        """Return whether the leader still has to decide this fire after the restore."""
         state, job = self.states.get(name), self.jobs.get(name)
         if state is not None and among(early_fires(state), fire):
             return False
         if fire <= self.cursor.after(name):
             decided = state is not None and fire <= state.decided
-            swept = ((sweep.start, sweep.job) < (fire, name) and fire <= sweep.to for sweep in self.cursor.sweeps)
-            if decided or not any(swept):
+            # The cursor has passed this fire, but a sweep is a range behind the cursor that is still being caught up.
+            in_sweep = ((sweep.start, sweep.job) < (fire, name) and fire <= sweep.to for sweep in self.cursor.sweeps)
+            if decided or not any(in_sweep):
                 return False
         try:
             with shared_zone(self.zone):

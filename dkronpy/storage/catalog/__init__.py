@@ -1,1 +1,1 @@
-"""The store's records: their keys, an in-memory copy of them, and the writes that every server may do."""
+"""The catalog: the typed records in the store, with their keys, an in-memory copy (the mirror) and their writers."""

@@ -1,4 +1,5 @@
-"""Finds the records that are deleted together with a job or a channel, as their kinds declare."""
+"""Finds the records that must be deleted together with a job or a notification channel. Each kind of record declares in
+its `LifeCycle` what happens to it."""
 
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ from dkronpy.storage.store.contract import Delete, Guard, Operation, Put
 
 
 class Orphan(NamedTuple):
-    """A record to delete, as the condition that nobody has changed it, and what the audit log says about it."""
+    """A record that loses the last job or channel that it refers to. `guard` names its key and revision. The other
+    fields are for the audit event of its deletion."""
 
     guard: Guard
     kind: ObjectKind
@@ -22,8 +24,8 @@ class Orphan(NamedTuple):
 
 
 class Cascade(NamedTuple):
-    """`operations` belong in the commit of the deletion. `orphans` are further records to delete, of which there may be
-    any number."""
+    """The consequences of a deletion. `operations` belong in the same commit. `orphans` must be deleted too, but there
+    may be too many of them for one commit."""
 
     operations: list[Operation]
     orphans: list[Orphan]
@@ -32,24 +34,25 @@ class Cascade(NamedTuple):
 def cascade(
     mirror: Mirror, name: str, existing: Container[str], rule_of: Callable[[LifeCycle], OnDelete | DeletedWithLast]
 ) -> Cascade:
-    """Return what goes with the job or channel `name`, which is one of those `existing`. The deletion must be guarded
-    by `Keys.lineage`."""
-    found = Cascade([], [])
-    shared = False
+    """Return what must be deleted with the job or channel `name`. `existing` has the names of all jobs or all channels.
+    The caller must guard its commit with `Keys.dependency_marker`."""
+    result = Cascade([], [])
+    has_shared_record = False
     for kind in mirror.keys.kinds.values():
         rule = rule_of(kind.life_cycle)
         if rule is OnDelete.DELETED and (not kind.mirrored or name in mirror.table(kind)):
-            found.operations.append(Delete(kind.key(name)))
+            result.operations.append(Delete(kind.key(name)))
         elif isinstance(rule, DeletedWithLast):
             for id, record in mirror.table(kind).items():
                 names = rule.names(record.value)
                 if name not in names:
                     continue
                 if any(other != name and other in existing for other in names):
-                    shared = True
+                    has_shared_record = True
                 else:
-                    found.orphans.append(Orphan(Guard(kind.key(id), record.revision), *rule.audited(id, record.value)))
-    if shared:
-        # Two deletions at the same time would each leave the record to the other. This makes one of them look again.
-        found.operations.append(Put(mirror.keys.lineage, f"{mirror.revision} {name}".encode()))
-    return found
+                    result.orphans.append(Orphan(Guard(kind.key(id), record.revision), *rule.audited(id, record.value)))
+    if has_shared_record:
+        # If a record's last two owners are deleted at once, each deletion would leave the record to the other owner.
+        # Rewriting the marker makes one of the two commits conflict and look again.
+        result.operations.append(Put(mirror.keys.lineage, f"{mirror.revision} {name}".encode()))
+    return result

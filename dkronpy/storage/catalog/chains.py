@@ -1,4 +1,5 @@
-"""Which jobs don't run because a job above them is broken."""
+"""Finds the jobs that don't run because a job that they depend on is failing. A dependent job runs after its parents
+instead of on a schedule. All data comes from the mirror, the server's in-memory copy of the store."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from dkronpy.storage.catalog.mirror import Change, Mirror
 
 
 def blockers(mirror: Mirror, job: Job) -> frozenset[str]:
-    """Return the broken ancestors for which a job waits."""
+    """Return the failing ancestors that keep a job from running."""
     if not mirror.outages or not job.parents:
         return frozenset()
     return broken_above(job, partial(definition, mirror), lambda name: stoppage(state_of(mirror, name)))
@@ -25,11 +26,12 @@ def definition(mirror: Mirror, name: str) -> Job | None:
 
 def descendants(mirror: Mirror, name: str) -> list[str]:
     """Return the job's dependents, their dependents and so on, the nearest first."""
-    return ancestors(name, lambda job: sorted(mirror.dependents.get(job, ())))  # the same search, downwards
+    # `ancestors` follows whatever edges it is given, so it can also search downwards.
+    return ancestors(name, lambda job: sorted(mirror.dependents.get(job, ())))
 
 
 def jobs_below(mirror: Mirror, change: Change) -> list[str]:
-    """Return the other jobs whose blockers may differ after a change."""
+    """Return the descendants of a changed job that the change may have blocked or unblocked."""
     if change.name not in mirror.dependents:
         return []
     match change.kind:

@@ -1,4 +1,5 @@
-"""Which job a name means, and which runs belong to it."""
+"""Resolves job names in the mirror, the server's in-memory copy of the store. It handles jobs that were renamed by an
+import, and names that were reused after a job was deleted."""
 
 from __future__ import annotations
 
@@ -9,42 +10,48 @@ from dkronpy.core.model.dependency import ancestors
 from dkronpy.core.model.job import Hash, Job, JobState
 from dkronpy.core.model.names import is_made_from, name_for
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.storage.history.rules import deleted
 
-# ---- The names that jobs had in dsari or another system.
+# ---- The names that imported jobs had in another scheduler, such as dsari.
 #
 # A name that is not allowed here, such as `Nightly Report`, is converted when the job is imported, and the original
-# stays in the job's `hash_id`. The job's runs still see it as JOB_NAME, and scripts pass it on.
+# stays in the job's `hash_id`. The job's runs still see it as JOB_NAME, and scripts may send it to the API.
 
 
 def find_job(mirror: Mirror, name: str) -> Versioned[Job] | None:
-    """Return the job with this name, or else the one that had it in another system.
+    """Return the job with this name, or else the job that had this name before it was imported.
 
-    Other jobs can have the same `hash_id`, such as copies, and jobs that share the times of another one. So only a job
-    counts whose name was made from it, with a number if several became the same. If the name is valid here, the job
-    must also be one of dsari, whose runs see it."""
+    Other jobs can have the same `hash_id`, such as copies, and jobs that share another job's start times. So a job only
+    counts if its name was derived from `name`, perhaps with a number added. If `name` needed no conversion, the job
+    must also come from dsari, because only then do its runs see the original name."""
     exact = mirror.jobs.get(name)
-    if exact is not None or (same := mirror.hash_ids.get(name)) is None:
+    if exact is not None or (same_hash_id := mirror.hash_ids.get(name)) is None:
         return exact
-    first = name_for(name)
+    converted_name = name_for(name)
     candidates = {
-        job for job in same if is_made_from(job, first) and (first != name or mirror.jobs[job].value.hash is Hash.DSARI)
+        job
+        for job in same_hash_id
+        if is_made_from(job, converted_name) and (converted_name != name or mirror.jobs[job].value.hash is Hash.DSARI)
     }
-    candidates = {first} & candidates or candidates
+    if converted_name in candidates:
+        return mirror.jobs[converted_name]
     return mirror.jobs[next(iter(candidates))] if len(candidates) == 1 else None
 
 
 def job_name(mirror: Mirror, name: str) -> str:
-    """Return the name that the job has here; the given one if there is no such job."""
+    """Return the name that an imported job has in this cluster, or `name` itself if there is no such job."""
     job = find_job(mirror, name)
     return name if job is None else job.value.name
 
 
-def other_name(mirror: Mirror, name: str, sees: Callable[[str], bool]) -> str:
-    """Say what the job is called here; "" if there is no such job that the reader sees."""
-    here = job_name(mirror, name)
-    return f"the job {name!r} is called {here!r} here: use that name" if here != name and sees(here) else ""
+def other_name(mirror: Mirror, name: str, can_see: Callable[[str], bool]) -> str:
+    """Return a hint with an imported job's new name, or an empty string if the user can't see such a job."""
+    new_name = job_name(mirror, name)
+    return (
+        f"the job {name!r} is called {new_name!r} here: use that name" if new_name != name and can_see(new_name) else ""
+    )
 
 
 # ---- Distinguishes the runs of a deleted job from those of a new job with the same name.
@@ -52,55 +59,56 @@ def other_name(mirror: Mirror, name: str, sees: Callable[[str], bool]) -> str:
 # Old runs stay in the store until they have ended, and in the history until the leader has deleted them, which may take
 # longer if the history is unavailable. The API never shows them as runs of the new job.
 
-_STATELESS: Final = JobState()
+_EMPTY_STATE: Final = JobState()
 
 
-def deleted_until(mirror: Mirror, name: str) -> int | None:
-    """Return the time (ns) up to which runs with this name belong to a deleted job, as in `History.delete`; None if
-    there are none."""
+def deleted_until(mirror: Mirror, name: str) -> TimeNs | None:
+    """Return the time up to which runs with this job name belong to a deleted job, or None if no runs do."""
     job, state = mirror.jobs.get(name), mirror.states.get(name)
     if job is None or state is None:
         return None
-    return job.value.created - 1 if _of_the_deleted(job.value, state.value) else state.value.purge or None
+    if _is_state_of_deleted_job(job.value, state.value):
+        return job.value.created - 1
+    return state.value.purge or None  # `purge` is set until the leader has deleted the old runs
 
 
 def state_of(mirror: Mirror, name: str) -> JobState:
-    """Return the job's state, or an empty one if it has none of its own yet."""
+    """Return the job's state, or an empty state if the job has none yet."""
     job, state = mirror.jobs.get(name), mirror.states.get(name)
-    if state is None or (job is not None and _of_the_deleted(job.value, state.value)):
-        return _STATELESS
+    if state is None or (job is not None and _is_state_of_deleted_job(job.value, state.value)):
+        return _EMPTY_STATE
     return state.value
 
 
 def is_of_deleted_job(mirror: Mirror, execution: Execution) -> bool:
-    """Whether the execution belongs to a deleted job whose name is in use again."""
+    """Return whether the execution belongs to a deleted job whose name is in use again."""
     until = deleted_until(mirror, execution.job)
     return until is not None and deleted(execution, until)
 
 
 def open_runs(mirror: Mirror, name: str) -> Iterator[Execution]:
-    """Yield the job's executions that have not ended, without those of a deleted job."""
+    """Yield the job's unfinished executions, leaving out executions of a deleted job with the same name."""
     for execution in mirror.executions.get(name, {}).values():
         if not execution.value.state.final and not is_of_deleted_job(mirror, execution.value):
             yield execution.value
 
 
-def _of_the_deleted(job: Job, state: JobState) -> bool:
-    """Whether the state still belongs to a deleted job, because the leader has not seen the deletion yet."""
+def _is_state_of_deleted_job(job: Job, state: JobState) -> bool:
+    """Return whether the state still belongs to a deleted job, because the leader has not seen the deletion yet."""
     return 0 < max(state.adopted, state.figures.origin) < job.created
 
 
 class DeletedJobs:
-    """Keeps `until` up to date: the result of `deleted_until` for each job that has one."""
+    """Maintains `until`, which maps job names to the result of `deleted_until` wherever that is not None."""
 
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
-        self.until: dict[str, int] = {}
+        self.until: dict[str, TimeNs] = {}
         for name in mirror.jobs:
             self._update(name)
-        mirror.subscribe(self._changed, mirror.keys.job, mirror.keys.state)
+        mirror.subscribe(self._on_changes, mirror.keys.job, mirror.keys.state)
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[Change]) -> None:
         for change in changes:
             self._update(change.name)
 
@@ -118,6 +126,8 @@ def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
     jobs = mirror.jobs
 
     def parents(name: str) -> tuple[str, ...]:
-        return job.parents if name == job.name else jobs[name].value.parents if name in jobs else ()
+        if name == job.name:
+            return job.parents  # this definition may not be stored yet
+        return jobs[name].value.parents if name in jobs else ()
 
     return [jobs[name].value for name in ancestors(job.name, parents) if name in jobs]

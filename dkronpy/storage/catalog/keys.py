@@ -1,4 +1,5 @@
-"""The keys of the store, and the core's kinds of records. Values are JSON, so that people can read them."""
+"""Declares every kind of record that the core keeps in the store, with its keys and its life cycle (see `kinds.py`).
+Values are JSON, so that operators can read them. A standby is a second cluster that is ready to take over."""
 
 from __future__ import annotations
 
@@ -56,30 +57,30 @@ encode: Final = msgspec.json.Encoder().encode
 LOCAL: Final = LifeCycle(Backup.RESTORED, Growth.MOVED, Standby.NOT_COPIED, OnDelete.UNRELATED, OnDelete.UNRELATED)
 """The life cycle of a record about this cluster's own nodes or users, which names no job and no channel."""
 SHARED: Final = replace(LOCAL, standby=Standby.COPIED)
-"""The same for a record that a standby needs in order to take over."""
+"""The life cycle of a record that names no job and no channel, and that a standby needs in order to take over."""
 LOCAL_OF_JOB: Final = replace(LOCAL, job=OnDelete.DELETED_LATER)
 SHARED_OF_JOB: Final = replace(SHARED, job=OnDelete.DELETED_LATER)
 CONFIGURATION: Final = replace(SHARED, growth=Growth.PROTECTED)
-"""The life cycle of what people have set up for all jobs."""
+"""The life cycle of configuration that users have set up for all jobs."""
 
 
 class Keys:
-    """The records of one keyspace. `keys.job("a")` is the key of a record, and `keys.job.decode` reads its value.
-    `extra_kinds` are those of the features, whose keys are `keys.of(KIND)("a")`."""
+    """The kinds of records in one keyspace. `keys.job("a")` is the key of a record, and `keys.job.decode` reads its
+    value. Features pass their own kinds as `extra_kinds`, and build keys with `keys.of(KIND)("a")`."""
 
     def __init__(self, keyspace: str, extra_kinds: Iterable[AnyKind] = ()) -> None:
         self.root = root = f"{keyspace}/"
         self.kinds: dict[str, AnyKind] = {}
-        """By the first part of their keys, in the order in which a mirror loads them."""
+        """The kinds by the first part of their keys, in the order in which a `Mirror` loads them."""
         add = self._add
 
-        # Whether a job protects its store depends on the job: one from a directory can be read again.
-        of_jobs = replace(SHARED, backup=Backup.RESTORED_LAST, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
-        self.job = add(Named("jobs", Job, of_jobs))
+        # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
+        job_life_cycle = replace(SHARED, backup=Backup.RESTORED_LAST, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
+        self.job = add(Named("jobs", Job, job_life_cycle))
         self.edit = add(Numbered("edits", Edit, replace(LOCAL_OF_JOB, channel=OnDelete.KEPT), mirrored=False))
         self.state = add(Named("states", JobState, replace(SHARED_OF_JOB, channel=OnDelete.KEPT)))
         self.run = add(Numbered("runs", RunRecord, LOCAL_OF_JOB))
-        # A standby only copies the triggers for a later time.
+        # A standby only copies the run requests that are planned for a later time.
         self.trigger = add(Numbered("triggers", TriggerRecord, SHARED_OF_JOB))
         self.host_report = add(Labelled("hostreports", HostReport, LOCAL_OF_JOB))
         self.ping = add(Named("pings", PingKey, SHARED_OF_JOB))
@@ -89,11 +90,8 @@ class Keys:
         self.backfill = add(Named("backfills", Backfill, replace(SHARED, job=OnDelete.DELETED)))
         self.link = add(Labelled("links", Link, SHARED_OF_JOB))
 
-        self.calendar = add(
-            Named(
-                "calendars", CalendarRecord, replace(CONFIGURATION, job=OnDelete.KEPT), correct_times=corrected_calendar
-            )
-        )
+        calendar_life_cycle = replace(CONFIGURATION, job=OnDelete.KEPT)
+        self.calendar = add(Named("calendars", CalendarRecord, calendar_life_cycle, correct_times=corrected_calendar))
         self.concurrency_group = add(Quoted("groups", ConcurrencyGroup, SHARED))
         self.cursor = add(Single("cursor", Cursor, replace(LOCAL, backup=Backup.RESTORED_LAST, job=OnDelete.KEPT)))
         self.pause = add(Single("pause", Pause, SHARED, correct_times=corrected_pause))
@@ -106,14 +104,11 @@ class Keys:
         self.executor = add(Named("executors", Description, LOCAL))
 
         self.link_secret = add(Single("linkkey", LinkSecret, SHARED))
-        # A restored session could be one that has been ended since.
+        # Backups omit sessions, because a restore could revive a session that has been ended since.
         self.session = add(Named("sessions", WebSession, replace(LOCAL, backup=Backup.OMITTED)))
         self.person = add(Named("people", PersonRecord, LOCAL))
-        self.role = add(
-            Named(
-                "roles", Role, replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT)
-            )
-        )
+        role_life_cycle = replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+        self.role = add(Named("roles", Role, role_life_cycle))
         self.token = add(Named("tokens", TokenRecord, replace(LOCAL, growth=Growth.PROTECTED)))
         self.receipt = add(Labelled("receipts", Receipt, replace(LOCAL, job=OnDelete.KEPT), mirrored=False))
         self.audit_entry = add(Named("activity", AuditEntry, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT)))
@@ -139,7 +134,7 @@ class Keys:
         return self.of(kind)
 
     def of(self, kind: Kind) -> Kind:
-        """Return a kind as it is in this keyspace."""
+        """Return the copy of `kind` that is bound to this keyspace."""
         return cast("Kind", self.kinds[kind.name])
 
     def split(self, key: str) -> tuple[str, str, str]:

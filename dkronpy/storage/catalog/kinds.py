@@ -1,4 +1,5 @@
-"""How a kind of record is declared: the form of its keys, the type of its values, and its life cycle."""
+"""Provides the classes with which `keys.py` and the features declare a kind of record in the store: the form of its
+keys, the type of its values, and its life cycle. A mirror is a server's in-memory copy of the records."""
 
 from __future__ import annotations
 
@@ -17,6 +18,7 @@ from dkronpy.core.model.auth.activity import ObjectKind
 from dkronpy.core.model.nodes.order import Key
 from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
 from dkronpy.core.values.differences import FieldValues
+from dkronpy.core.values.units import TimeNs
 
 # ---- The life cycle of a record.
 
@@ -31,21 +33,21 @@ class Backup(enum.Enum):
 
 
 class Growth(enum.Enum):
-    """What happens to a record when servers with embedded stores meet. The server that is joined moves all its records
-    to etcd. The server that joins gives up its own store, if it may."""
+    """What happens to a record when one server joins another, and each has its own embedded store. The server that is
+    joined moves all its records to etcd. The joining server discards its store, unless that has protected records."""
 
     MOVED = enum.auto()
     PROTECTED = enum.auto()
-    """The record is moved too, and a server that has one does not give up its store."""
+    """The record is moved like any other, but a joining server that has such a record refuses to discard its store."""
 
 
 class Standby(enum.Enum):
-    """Whether a standby cluster copies a record from the active one."""
+    """Whether a standby cluster, which is ready to take over, copies a record from the active cluster."""
 
     NOT_COPIED = enum.auto()
     COPIED = enum.auto()
     TWO_WAY = enum.auto()
-    """People can also write and delete the record on the standby, and the newer change wins. The record needs the
+    """Users can also write and delete the record on the standby, and the newer change wins. The record needs the
     fields `since` and `by`."""
 
 
@@ -53,9 +55,9 @@ class OnDelete(enum.Enum):
     """What happens to a record when a job or a channel that it names is deleted."""
 
     UNRELATED = enum.auto()
-    """The record names none."""
+    """The record refers to no job, or to no channel."""
     REFUSED = enum.auto()
-    """The deletion is refused while the record names it."""
+    """The deletion is refused while the record refers to the job or channel."""
     DELETED = enum.auto()
     """The record has the same name, and is deleted in the same commit."""
     DELETED_LATER = enum.auto()
@@ -66,8 +68,9 @@ class OnDelete(enum.Enum):
 
 @dataclass(frozen=True)
 class DeletedWithLast:
-    """The record is deleted together with the last of the jobs or channels that `names` returns for it.
-    `audited` gets its id and its value, and returns the kind, the name and the old values for its audit entry."""
+    """A rule that deletes a record when the last job or channel that it refers to is deleted. `names(record)` returns
+    these jobs or channels. `audit_values(id, record)` returns the kind, the name and the old values for the audit
+    event."""
 
     names: Callable[[Any], Sequence[str]]
     audited: Callable[[str, Any], tuple[ObjectKind, str, FieldValues]]
@@ -75,7 +78,7 @@ class DeletedWithLast:
 
 @dataclass(frozen=True)
 class LifeCycle:
-    """The questions that each kind of record must answer. None has a default, so that none can be overlooked."""
+    """The policies that each kind of record must choose. There are no defaults, so that no policy can be overlooked."""
 
     backup: Backup
     growth: Growth
@@ -92,10 +95,9 @@ Record = TypeVar("Record")
 
 class RecordKind(ABC, Generic[Id, Record]):
     """One kind of record. `name` is the first part of its keys. With `mirrored`, servers keep all records of the kind
-    in memory. After a clock was ahead, `correct_times` returns a record without times later than the given one (ns).
+    in memory. After a clock was ahead, `correct_times(record, now)` returns the record without times later than `now`.
 
-    Keys need a keyspace, which a kind gets from `Keys`. Called with what identifies a record, it then returns the
-    record's key."""
+    `Keys` binds a kind to a keyspace. Calling the bound kind with a record's id then returns the record's key."""
 
     def __init__(
         self,
@@ -104,7 +106,7 @@ class RecordKind(ABC, Generic[Id, Record]):
         life_cycle: LifeCycle,
         *,
         mirrored: bool = True,
-        correct_times: Callable[[Record, int], Record] | None = None,
+        correct_times: Callable[[Record, TimeNs], Record] | None = None,
     ) -> None:
         self.name = path.partition("/")[0]
         self.life_cycle = life_cycle
@@ -120,7 +122,7 @@ class RecordKind(ABC, Generic[Id, Record]):
         return self._root + self._relative_path
 
     def under(self, root: str) -> Self:
-        """Return this kind in the keyspace whose keys begin with `root`."""
+        """Return a copy of this kind that is bound to the keyspace whose keys begin with `root`."""
         kind = copy.copy(self)
         kind._root = root
         return kind
@@ -135,7 +137,7 @@ class RecordKind(ABC, Generic[Id, Record]):
 
 
 class Single(RecordKind[None, Record]):
-    """`KIND`: there is only one such record."""
+    """A kind with only one record, whose key is `KIND`."""
 
     def __call__(self) -> str:
         return self._path
@@ -148,7 +150,7 @@ class Single(RecordKind[None, Record]):
 
 
 class Named(RecordKind[str, Record]):
-    """`KIND/NAME`, for names that are checked when they are made."""
+    """A kind with keys of the form `KIND/NAME`, for validated names that need no escaping."""
 
     def __call__(self, name: str) -> str:
         return f"{self._path}/{name}"
@@ -160,21 +162,18 @@ class Named(RecordKind[str, Record]):
         return name
 
 
-class Quoted(RecordKind[str, Record]):
-    """`KIND/NAME`, for names with any characters: nodes, paths, concurrency groups."""
+class Quoted(Named[Record]):
+    """A kind with keys of the form `KIND/NAME`, for names with any characters: nodes, paths, concurrency groups."""
 
     def __call__(self, name: str) -> str:
         return f"{self._path}/{quote(name, safe='')}"
-
-    def key(self, id: str) -> str:
-        return self(id)
 
     def id(self, name: str, rest: str) -> str:
         return unquote(name)
 
 
 class Numbered(RecordKind[tuple[str, int], Record]):
-    """`KIND/JOB/NUMBER`. The number has 20 digits, so that keys sort by it."""
+    """A kind with keys of the form `KIND/JOB/NUMBER`. The number has 20 digits, so that keys sort by it."""
 
     def __call__(self, job: str, number: int) -> str:
         return f"{self._path}/{job}/{number:020d}"
@@ -191,7 +190,7 @@ class Numbered(RecordKind[tuple[str, int], Record]):
 
 
 class Labelled(RecordKind[tuple[str, str], Record]):
-    """`KIND/JOB/LABEL`. Receipts have their caller in the place of the job."""
+    """A kind with keys of the form `KIND/JOB/LABEL`. Idempotency records have their caller instead of a job."""
 
     def __call__(self, job: str, label: str) -> str:
         return f"{self._path}/{job}/{label}"
@@ -208,7 +207,7 @@ class Labelled(RecordKind[tuple[str, str], Record]):
 
 
 class OfExecution(RecordKind[Key, Record]):
-    """`KIND/JOB/EXECUTION`."""
+    """A kind with keys of the form `KIND/JOB/EXECUTION`."""
 
     def __call__(self, execution: Key) -> str:
         job, group, attempt, node = execution

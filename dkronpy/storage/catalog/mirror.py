@@ -1,4 +1,5 @@
-"""An in-memory copy of the store's records, kept up to date by a watch. Every server has one; the API reads from it."""
+"""The mirror: an in-memory copy of the store's records, which a watch keeps up to date. Every server has a mirror, and
+the API reads from it. The epoch record, which names the newest leader, is only missing if the store was emptied."""
 
 from __future__ import annotations
 
@@ -21,10 +22,12 @@ from dkronpy.core.model.references import Reference, references
 from dkronpy.core.model.runs.execution import Execution, execution_id
 from dkronpy.core.options import executors
 from dkronpy.core.schedule.zones import share_zone
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import rollback
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.store.contract import Compacted, Entry, Event, Store, Unavailable
+from dkronpy.storage.store.contract import Compacted, Entry, Event, Store, Unavailable, list_pages
+from dkronpy.util.backoff import Backoff
 
 log = logging.getLogger(__name__)
 
@@ -32,8 +35,8 @@ Id = TypeVar("Id")
 Record = TypeVar("Record")
 
 _NO_JOB: Final = Job(name="")
-_SLICE = 5000
-"""Records that the first load processes before other tasks get a turn."""
+_RECORDS_PER_LOAD_STEP = 5000
+"""The first load processes this many records before other tasks get a turn."""
 
 EMPTY: Final = (
     "the store is empty but used to hold the cluster's jobs: restore it, or restart all servers to start with an empty "
@@ -49,8 +52,9 @@ class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
 
 
 class Change(msgspec.Struct, frozen=True):
-    """A changed record: the name of its `kind`, the job's `name` ("" for single records), the last part of its `key`
-    (an execution's id, a trigger's group), and its values before and after (None: absent)."""
+    """A change of a record. `kind`, `name` and `key` are the three parts of the record's key, such as "triggers", a job
+    name and a run id. Parts that the key lacks are empty. `old` and `new` are the values, or None if the record is
+    absent."""
 
     kind: str
     name: str
@@ -66,7 +70,7 @@ class ForeignValue(Exception):
     """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
 
 
-def _decoded(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
+def _decode_record(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
     try:
         return kind.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -76,7 +80,7 @@ def _decoded(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
 
 
 class Mirror:
-    """The records of one keyspace. Others only read it; `run` keeps it up to date until cancelled."""
+    """The records of one keyspace. `run` keeps them up to date, and all other code only reads them."""
 
     def __init__(self, store: Store, keys: Keys) -> None:
         self._store = store
@@ -87,11 +91,11 @@ class Mirror:
         self.jobs = self.table(keys.job)
         self.states = self.table(keys.state)
         self.run_records = self.table(keys.run)
-        """By job and group."""
+        """The runs in flight, by job name and run id."""
         self.triggers = self.table(keys.trigger)
-        """By job and group."""
+        """The requests to run a job, by job name and run id."""
         self.host_reports = self.table(keys.host_report)
-        """What hosts have reported about runs elsewhere, by job and id."""
+        """The reports about external runs, by job name and the run's external id."""
         self.pings = self.table(keys.ping)
         self.kills = self.table(keys.kill)
         self.clears = self.table(keys.clear)
@@ -99,60 +103,56 @@ class Mirror:
         self.backfills = self.table(keys.backfill)
         """The newest backfill of each job that has had one."""
         self.drains = self.table(keys.drain)
-        """By node."""
         self.concurrency_groups = self.table(keys.concurrency_group)
-        """Those that are defined, by name."""
         self.calendars = self.table(keys.calendar)
         self.secrets = self.table(keys.secret)
         self.sessions = self.table(keys.session)
-        """Also those that have expired."""
+        """The sessions of users, including expired sessions."""
         self.people = self.table(keys.person)
         self.roles = self.table(keys.role)
-        """Those that are not built in."""
+        """The roles that are not built in."""
         self.tokens = self.table(keys.token)
-        """Also those that have expired or were revoked."""
+        """The API tokens, including expired and revoked tokens."""
         self.executors = self.table(keys.executor)
-        """Those that packages on the nodes have."""
+        """The descriptions of the executors that plug-ins on the nodes provide."""
         self.activity = self.table(keys.audit_entry)
-        """By id. Ids sort by the time of the entry."""
+        """The recent audit events by id. The ids sort by time."""
 
         # Derived from the records above.
         self.executions: dict[str, dict[Key, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
         self.dependents: dict[str, set[str]] = {}
-        """Names of the jobs that have this job as a parent."""
+        """The names of each job's dependent jobs."""
         self.hash_ids: dict[str, set[str]] = {}
-        """Names of the jobs that have this `hash_id`."""
+        """The names of the jobs that have each `hash_id`."""
         self.processors: dict[str, set[str]] = {}
-        """Names of the jobs that have this processor."""
+        """The names of the jobs that use each processor."""
         self.references: dict[Reference, set[str]] = {}
-        """Names of the jobs that rely on this."""
+        """The names of the jobs that refer to each calendar, channel, secret and so on."""
         self.jobs_with_source = 0
-        """How many jobs have a `source`."""
+        """The number of jobs that were loaded from a directory."""
         self.outages: set[str] = set()
-        """Names of the jobs that are in an outage."""
+        """The names of the jobs that have failed and not recovered yet."""
         self.links: dict[str, dict[str, Versioned[Link]]] = {}
         """Signed links, by job and id."""
 
         self.revision = 0
-        self.deleted = 0
-        """The time (ns) of the newest deletion of a job that the watch has shown."""
+        self.deleted: TimeNs = 0
+        """The time of the newest deletion of a job that the watch has shown."""
         self.loaded = asyncio.Event()
         self.healthy = False
         """Whether the watch is connected. If so, the mirror lags behind the store only by the watch's delay; if not, it
         is as old as `last_change`."""
         self.gaps = 0
-        """How many times the watch was interrupted and everything loaded again. Each time, listeners may have missed
-        edits."""
+        """The number of full reloads after an interrupted watch. Each time, listeners may have missed edits of jobs."""
         self.rollback: rollback.Rollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
         self._renumbered = False
         """Whether the store has moved since the watch began."""
-        self._retry = asyncio.Event()
-        self.last_change = 0
-        """When (ns) the store was last read or reported a change. While a server leads, its lease changes each
-        second."""
+        self._retry_requested = asyncio.Event()
+        self.last_change: TimeNs = 0
+        """The time at which the store was last read or reported a change. A leader changes its lease every second."""
         self._listeners: list[tuple[Listener, frozenset[str]]] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
@@ -166,7 +166,7 @@ class Mirror:
 
     @property
     def node_limits(self) -> dict[str, Limits]:
-        """The limits of the nodes that have some, by name."""
+        """The restrictions on what each node may run, by node name. Unrestricted nodes are left out."""
         return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
 
     @property
@@ -183,7 +183,7 @@ class Mirror:
 
     @property
     def zone(self) -> ClusterZone | None:
-        """The cluster's time zone; None until a leader has recorded it."""
+        """The cluster's time zone, or None until a leader has recorded it."""
         return None if (stored := self.get(self.keys.zone, None)) is None else stored.value
 
     @property
@@ -196,13 +196,13 @@ class Mirror:
 
     @property
     def fault(self) -> str | None:
-        """Why the mirror may be out of date, as a message for people."""
+        """A message for users that says why the mirror may be out of date, or None if it is current."""
         if self.healthy:
             return None
         return EMPTY if self._emptied else "the store can't be read"
 
     async def without(self, kind: RecordKind[Id, Record], id: Id) -> None:
-        """Wait until there is no such record: the leader deletes a request once it is carried out."""
+        """Wait until a record is absent, for example a request that the leader deletes once it is carried out."""
         gone = asyncio.Event()
         unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set(), kind)
         try:
@@ -219,8 +219,8 @@ class Mirror:
                     yield execution.value
 
     def subscribe(self, listener: Listener, *kinds: AnyKind) -> Callable[[], None]:
-        """Call `listener` with every batch of changes from now on; with `kinds`, only with the changes of these.
-        Return a function that ends this."""
+        """Call `listener` with every later batch of changes, limited to `kinds` if any are given. Return a function
+        that unsubscribes."""
         entry = listener, frozenset(kind.name for kind in kinds)
         self._listeners.append(entry)
         return lambda: self._listeners.remove(entry)
@@ -235,11 +235,12 @@ class Mirror:
 
     def retry_now(self) -> None:
         """If the store could not be read, try again without the usual delay."""
-        self._retry.set()
+        self._retry_requested.set()
 
     def renumber(self, revision_of: Callable[[str], int], revision: int) -> None:
-        """Follow the store to a copy that has just the records of this mirror at `revision`. `revision_of` returns the
-        revision of a key there. Nothing is read again, and listeners miss nothing."""
+        """Adopt new revisions after the store has moved to a copy that, at `revision`, has exactly this mirror's
+        records. `revision_of` returns a key's revision in the copy. Nothing is read again, and listeners miss
+        nothing."""
         for name, table in self._tables.items():
             key = self.keys.kinds[name].key
             for id, record in table.items():
@@ -249,31 +250,32 @@ class Mirror:
         for (job, id), link in self.table(self.keys.link).items():
             self.links[job][id] = link
         self.revision, self._renumbered = revision, True
-        self._wake()
+        self._wake_waiters()
 
     async def run(self) -> None:
         """Load everything, then follow the watch. Load again when the watch can't be resumed."""
-        delay = 0.1
+        backoff = Backoff(0.1, 5.0)
         while True:
-            self._retry.clear()
+            self._retry_requested.clear()
             try:
                 await self._load()
-                delay = 0.1
+                backoff.reset()
                 await self._follow()
             except Compacted as error:
                 log.warning("loading everything from the store again: %s", error)
             except Unavailable as error:
                 self.healthy = False
+                delay = backoff.next_delay()
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(delay):
-                        await self._retry.wait()
-                delay = min(delay * 2, 5.0)
+                        await self._retry_requested.wait()
             finally:
                 self.healthy = False
 
     async def _follow(self) -> None:
-        """Apply what the watch shows, also after `renumber`. Raises Compacted and Unavailable."""
+        """Apply the watch's events, and restart the watch after `renumber`. Raises CompactedError or
+        StoreUnavailableError."""
         epoch = self.keys.epoch()
         while True:
             self._renumbered = False
@@ -289,44 +291,40 @@ class Mirror:
 
     async def _load(self) -> None:
         entries: list[Entry] = []
-        first: int | None = None
+        first_revision: int | None = None
         for kind in self._tables:
-            after = ""
-            while True:
-                page = await self._store.list(self.keys.root + kind, after=after, limit=5000)
-                first = page.revision if first is None else first
+            async for page in list_pages(self._store, self.keys.root + kind, page_size=5000):
+                first_revision = page.revision if first_revision is None else first_revision
                 entries.extend(page.entries)
-                if not page.more:
-                    break
-                after = page.entries[-1].key
         events = [Event(entry.key, entry.value, entry.revision) for entry in entries]
         if self.loaded.is_set():
-            seen = {entry.key: entry for entry in entries}
-            emptied = self.epoch is not None and self.keys.epoch() not in seen
+            entries_by_key = {entry.key: entry for entry in entries}
+            emptied = self.epoch is not None and self.keys.epoch() not in entries_by_key
             if emptied and not self._emptied:
                 log.error("%s", EMPTY)
             self._emptied = emptied
             if emptied:
                 raise Unavailable(EMPTY)
-            self._note_rollback(seen)
+            self._detect_rollback(entries_by_key)
             self.gaps += 1
             gone = [
                 key
                 for name, table in self._tables.items()
                 for key in map(self.keys.kinds[name].key, table)
-                if key not in seen
+                if key not in entries_by_key
             ]
-            self._apply([*(Event(key, None, first or 0) for key in gone), *events])
+            self._apply([*(Event(key, None, first_revision or 0) for key in gone), *events])
         else:  # The mirror has no readers yet. Other tasks get turns, so that the process can still be stopped.
-            for start in range(0, len(events), _SLICE):
-                self._apply(events[start : start + _SLICE])
+            for start in range(0, len(events), _RECORDS_PER_LOAD_STEP):
+                self._apply(events[start : start + _RECORDS_PER_LOAD_STEP])
                 await asyncio.sleep(0)
-        self.revision = first or 0
+        # The pages were read at different revisions. Only a watch from the first page's revision misses nothing.
+        self.revision = first_revision or 0
         self.healthy = True
-        self._wake()
+        self._wake_waiters()
         self.loaded.set()
 
-    def _note_rollback(self, entries: Mapping[str, Entry]) -> None:
+    def _detect_rollback(self, entries: Mapping[str, Entry]) -> None:
         """Remember what the store has lost, if it was restored to an older state."""
         if self.cursor is None:
             return
@@ -336,19 +334,19 @@ class Mirror:
         for name, backfill in self.backfills.items():
             state, known = entries.get(keys.state(name)), self.states.get(name)
             if state is not None and known is not None:
-                old = _decoded(keys.state, state.key, state.value)
+                old = _decode_record(keys.state, state.key, state.value)
                 if old.backfill != known.value.backfill:
                     current[keys.backfill(name)] = backfill.value
                     current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
         entry = entries.get(keys.cursor())
-        cursor = None if entry is None else _decoded(keys.cursor, entry.key, entry.value)
+        cursor = None if entry is None else _decode_record(keys.cursor, entry.key, entry.value)
         lost = rollback.compare(keys, self.cursor.value, cursor, current, entries, self.last_change)
         self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[Event]) -> None:
         changes: list[Change] = []
         for event in events:
-            changes += self._set(event)
+            changes += self._apply_event(event)
         if events:
             self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()
@@ -359,9 +357,9 @@ class Mirror:
                     listener(changes)
                 elif not kinds.isdisjoint(changed):
                     listener([change for change in changes if change.kind in kinds])
-        self._wake()
+        self._wake_waiters()
 
-    def _wake(self) -> None:
+    def _wake_waiters(self) -> None:
         if self._waiters:
             due = [future for revision, future in self._waiters if revision <= self.revision]
             self._waiters = [waiter for waiter in self._waiters if waiter[0] > self.revision]
@@ -369,12 +367,12 @@ class Mirror:
                 if not future.done():
                     future.set_result(None)
 
-    def _set(self, event: Event) -> Sequence[Change]:
+    def _apply_event(self, event: Event) -> Sequence[Change]:
         kind_name, name, rest = self.keys.split(event.key)
         kind: AnyKind | None = self.keys.kinds.get(kind_name)
         if kind is None:
             return ()
-        record: Any = None if event.value is None else _decoded(kind, event.key, event.value)
+        record: Any = None if event.value is None else _decode_record(kind, event.key, event.value)
         if not kind.mirrored:  # only passed on to the listeners
             if kind is self.keys.edit and record is not None and record.job is None:
                 self.deleted = max(self.deleted, record.since)
@@ -409,7 +407,9 @@ class Mirror:
     ) -> list[Change]:
         """Replace the executions of one run. Return a change for each execution that differs."""
         executions = self.executions.setdefault(job, {})
-        old = {} if before is None else {(key := e.key): executions.pop(key).value for e in before.value.executions}
+        old: dict[Key, Execution] = {}
+        if before is not None:
+            old = {(key := execution.key): executions.pop(key).value for execution in before.value.executions}
         new = {} if after is None else {execution.key: execution for execution in after.value.unpacked()}
         if after is not None:
             for key, execution in new.items():
@@ -424,16 +424,16 @@ class Mirror:
         """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
         self.jobs_with_source += bool(new.source) - bool(old.source)
         if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
-            _index(self.dependents, name, {*old.parents}, {*new.parents})
+            _update_index(self.dependents, name, {*old.parents}, {*new.parents})
         if old.hash_id != new.hash_id:
-            _index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
+            _update_index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
         if old.processors or new.processors:
-            _index(self.processors, name, {*old.processors}, {*new.processors})
-        _index(self.references, name, set() if old is _NO_JOB else references(old), references(new))
+            _update_index(self.processors, name, {*old.processors}, {*new.processors})
+        _update_index(self.references, name, set() if old is _NO_JOB else references(old), references(new))
 
 
-def _index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
-    """Move a job in an index from the keys that it had to those that it has now."""
+def _update_index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
+    """Move a job in an index from the keys `before` to the keys `after`."""
     for key in before - after:
         jobs = index[key]
         jobs.discard(job)

@@ -1,4 +1,4 @@
-"""Tells readers in this process that more output of an execution has been stored."""
+"""Wakes the tasks in this process that stream an execution's output when more of that output has been stored."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from dkronpy.core.model.nodes.order import Key
 
 
 class OutputFeed:
-    """Connects the task that stores output (`grew`) with those that read it (`follow`)."""
+    """The task that stores output calls `notify`, and tasks that read output use `follow`."""
 
     def __init__(self) -> None:
         self._followers: dict[Key, set[asyncio.Event]] = {}
@@ -22,7 +22,7 @@ class OutputFeed:
 
     @contextmanager
     def follow(self, key: Key) -> Generator[asyncio.Event]:
-        """Give an event that is set whenever the execution's output grows. Clear it before you read."""
+        """Yield an event that is set whenever the execution's output grows. Clear it before each read."""
         event = asyncio.Event()
         followers = self._followers.setdefault(key, set())
         followers.add(event)

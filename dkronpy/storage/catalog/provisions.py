@@ -1,4 +1,5 @@
-"""Says which jobs rely on something that the cluster lacks. Restores and imports store such jobs, and name them."""
+"""Finds jobs that refer to a calendar, channel, secret or mail server that the cluster lacks. Restores and imports
+store such jobs anyway, and warn about them."""
 
 from __future__ import annotations
 
@@ -12,9 +13,9 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.references import Reference, no_channel, references
 from dkronpy.storage.catalog.writing import MOST_NAMED
 
-_MOST_WARNINGS: Final = 20
-_NO_ADDRESS: Final = "notify names the owner, but owner_email is empty: set it"
-_NO_MAIL: Final = (
+_MAX_WARNINGS: Final = 20
+_NO_ADDRESS_MESSAGE: Final = "notify names the owner, but owner_email is empty: set it"
+_NO_MAIL_MESSAGE: Final = (
     "there is no mail server, so messages for the owner go to the default channels, if there are any: "
     "dkron channel set NAME --mail ADDRESS --host HOST adds a server"
 )
@@ -22,7 +23,7 @@ _NO_MAIL: Final = (
 
 @dataclass(frozen=True)
 class Provisions:
-    """What a cluster has for its jobs. `mail` is whether it has a mail server for their owners."""
+    """The names of the resources that a cluster has. `mail` is whether it has a server for mail to job owners."""
 
     calendars: Container[str]
     channels: Container[str]
@@ -30,38 +31,38 @@ class Provisions:
     mail: bool
 
     def lack(self, reference: Reference) -> str:
-        """Return what is missing, and the fix; an empty text if it is there."""
+        """Return a message with the fix if the referenced resource is missing, or an empty string if it exists."""
         name = reference.name
         match reference.kind:
             case "address":
-                return _NO_ADDRESS
+                return _NO_ADDRESS_MESSAGE
             case "calendar":
                 return "" if name in self.calendars else f"there is no calendar {name!r}: dkron calendar set creates it"
             case "channel":
                 return "" if name in self.channels else no_channel(name)
             case "mail":
-                return "" if self.mail else _NO_MAIL
+                return "" if self.mail else _NO_MAIL_MESSAGE
             case "secret":
                 return "" if name in self.secrets else no_secret(name)
 
     def lacks(self, job: Job) -> list[str]:
-        """Return all that is missing for one job."""
+        """Return a message for each missing resource that the job refers to."""
         return [*filter(None, map(self.lack, sorted(references(job))))]
 
-    def warnings(self, users: Mapping[Reference, Collection[str]]) -> list[str]:
-        """Return a warning with the names of its `users` for each thing that is missing."""
+    def warnings(self, jobs_by_reference: Mapping[Reference, Collection[str]]) -> list[str]:
+        """Return a warning for each missing resource, with the names of the jobs that refer to it."""
         warnings = [
-            f"{_named(jobs)}: {self.lack(reference)}"
-            for reference in sorted(filter(self.lack, users))
-            if (jobs := users[reference])
+            f"{_format_job_names(jobs)}: {self.lack(reference)}"
+            for reference in sorted(filter(self.lack, jobs_by_reference))
+            if (jobs := jobs_by_reference[reference])
         ]
-        if len(warnings) > _MOST_WARNINGS + 1:
-            warnings[_MOST_WARNINGS:] = [f"jobs lack {len(warnings) - _MOST_WARNINGS} more things"]
+        if len(warnings) > _MAX_WARNINGS + 1:
+            warnings[_MAX_WARNINGS:] = [f"jobs lack {len(warnings) - _MAX_WARNINGS} more things"]
         return warnings
 
 
-def _named(jobs: Collection[str]) -> str:
-    """Name the first jobs. All jobs of a large cluster may be among them, so they are not sorted."""
+def _format_job_names(jobs: Collection[str]) -> str:
+    """Name the first few jobs. `jobs` may hold all jobs of a large cluster, so it is not sorted as a whole."""
     first = ", ".join(heapq.nsmallest(MOST_NAMED, jobs))
     if len(jobs) > MOST_NAMED:
         return f"{len(jobs)} jobs, such as {first}"

@@ -1,4 +1,5 @@
-"""Finds what a store lost when it was restored to an older state, as far as it matters for runs."""
+"""Detects that the store was restored to an older state, by comparing it with a server's in-memory copy, so that no run
+starts twice. The cursor is the record of how far the leader has scheduled. A trigger is a request to run a job."""
 
 from __future__ import annotations
 
@@ -9,11 +10,13 @@ import msgspec
 
 from dkronpy.core.model.job import JobState
 from dkronpy.core.model.records import Backfill, Cursor, RunRecord, TriggerRecord
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.store.contract import Entry
 
 Current: TypeAlias = RunRecord | TriggerRecord | Backfill | JobState
-"""A run in flight, a trigger, or a backfill. Of a job's state only the progress of its backfill is written back."""
+"""A record that is written back after a restore. Of a job's state, only the progress of its backfill is written
+back."""
 
 
 class Rollback(msgspec.Struct, frozen=True):
@@ -25,23 +28,24 @@ class Rollback(msgspec.Struct, frozen=True):
     finished: tuple[str, ...]
     """Keys of runs and triggers that the store has again although they are finished."""
     stored: int
-    """The commit in the store's cursor. When it changes, another server has led since, and this is obsolete."""
+    """The commit counter in the store's cursor. If it changes, another server has led, and this result is obsolete."""
 
 
 def compare(
     keys: Keys,
-    known: Cursor,
-    stored: Cursor | None,
+    mirrored_cursor: Cursor,
+    stored_cursor: Cursor | None,
     current: Mapping[str, Current],
     entries: Mapping[str, Entry],
-    last_change: int,
+    last_change: TimeNs,
 ) -> Rollback | None:
-    """Compare what was known with what the store has now, `entries` by key. Return None if the store lacks nothing.
+    """Return what the store has lost, or None. `mirrored_cursor` and `current` come from memory, `stored_cursor` and
+    `entries` from the store.
 
-    The cursor counts the leaders' commits, so a lower count means an older state. Triggers newer than both the cursor
-    and the `last_change` (ns) that the store reported were made after the restore, and stay."""
-    commit = 0 if stored is None else stored.commit
-    if commit >= known.commit:
+    The cursor counts the leaders' commits, so a lower count means an older state. Triggers that are newer than both the
+    cursor and `last_change`, the last change seen before the restore, were made after the restore and stay."""
+    commit = 0 if stored_cursor is None else stored_cursor.commit
+    if commit >= mirrored_cursor.commit:
         return None
     finished: list[str] = []
     for key, entry in entries.items():
@@ -49,6 +53,6 @@ def compare(
         if kind not in (keys.run.name, keys.trigger.name) or key in current:
             continue
         since = int(number) if kind == keys.run.name else keys.trigger.decode(entry.value).since
-        if since <= max(known.time, last_change):
+        if since <= max(mirrored_cursor.time, last_change):
             finished.append(key)
-    return Rollback(known, current, tuple(finished), commit)
+    return Rollback(mirrored_cursor, current, tuple(finished), commit)

@@ -1,4 +1,7 @@
-"""How servers write to the store, and why a write can fail."""
+"""The base classes and errors of the writers, through which servers change records in the store.
+
+A writer reads a record from the mirror, the server's in-memory copy of the store. It commits on the condition that the
+record is unchanged, and retries after a conflict. A write returns once the mirror shows it."""
 
 from __future__ import annotations
 
@@ -14,6 +17,7 @@ from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, Obj
 from dkronpy.core.model.job import Edit, Job, JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Deed, Receipt
 from dkronpy.core.values.differences import FieldValues, differences
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.cascade import Cascade, Orphan
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
@@ -23,7 +27,7 @@ from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, O
 # ---- Errors.
 
 MOST_NAMED: Final = 10
-"""The most jobs or tokens that an error names."""
+"""The number of jobs or tokens that an error message lists."""
 
 
 class JobError(Exception):
@@ -40,7 +44,7 @@ class JobNotFound(JobError):
 
 
 class RunsHere(JobError):
-    """Nodes run the job, so nobody else can report runs of it."""
+    """An external run was reported for a job that the cluster's own nodes run."""
 
     def __init__(self, name: str, executor: str) -> None:
         super().__init__(
@@ -53,7 +57,7 @@ class CannotStart(JobError):
 
 
 def check_startable(job: Job) -> None:
-    """Raise CannotStart if the job runs elsewhere, or is a shadow."""
+    """Raise CannotStartError for an external job, or for a shadow job, which only records when it would have run."""
     name = job.name
     if job.external:
         raise CannotStart("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
@@ -63,11 +67,11 @@ def check_startable(job: Job) -> None:
 
 
 class WrongSide(JobError):
-    """The job moves between schedulers, and this doesn't fit the side that it is on."""
+    """The job is being migrated, and the request doesn't fit the scheduler that currently runs it."""
 
 
 class NotBroken(JobError):
-    """The job has no failure that somebody could take."""
+    """The job has no failure that somebody could acknowledge."""
 
 
 class ParentNotFound(JobError):
@@ -75,7 +79,7 @@ class ParentNotFound(JobError):
 
 
 class HasDependents(JobError):
-    """Other jobs name the job as a parent, or use the calendar, so it can't be deleted."""
+    """A record can't be deleted because other records refer to it, such as a parent job or a calendar in use."""
 
 
 class NameTaken(JobError):
@@ -91,11 +95,11 @@ class AlreadyDone(JobError):
 
 
 class Owned(JobError):
-    """`what`, a job or a concurrency group, comes from a directory, so only changes there count. `command` takes it
-    over."""
+    """A job or concurrency group was loaded from the directory `source`, and must be changed there. `command` is the
+    command that detaches it from the directory."""
 
-    def __init__(self, what: str, source: str, command: str) -> None:
-        where = f"{what} comes from the directory {source} on the servers"
+    def __init__(self, subject: str, source: str, command: str) -> None:
+        where = f"{subject} comes from the directory {source} on the servers"
         super().__init__("source", f"{where}: change it there, or take it over ({command}, ?take=true)")
 
     @classmethod
@@ -114,7 +118,7 @@ def first_names(names: Sequence[str]) -> str:
 
 
 def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
-    """Whether a job or group comes from another directory than `source` and is not being taken over."""
+    """Return whether a job or group comes from another directory than `source` and is not being taken over."""
     return record.source not in ("", source) and not take
 
 
@@ -130,37 +134,43 @@ ORIGIN: Final = ContextVar("origin", default="")
 
 
 class KeyedRequest(NamedTuple):
-    """A request with an Idempotency-Key: the `id` of its receipt, and the `digest` of its content."""
+    """A request with an Idempotency-Key: the `id` of its idempotency record, and the `digest` of its content."""
 
     id: tuple[str, str]
     digest: str
 
 
 KEYED: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
-"""The current request, if it has such a key."""
+"""The current request, if it has an Idempotency-Key."""
 
 
 class WriteHooks:
-    """What a feature adds to the writes of other records than its own. The defaults add nothing."""
+    """Lets a feature take part in the writes of records that it doesn't own. The default methods do nothing."""
 
     def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
         """Raise JobError to refuse an edit of a job, or its deletion if `new` is None."""
 
-    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: int) -> Sequence[Operation]:
+    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: TimeNs) -> Sequence[Operation]:
         """Return more operations for the commit that deletes a named record, such as a secret."""
         return ()
 
 
 class Writer:
-    """Base of the classes that write records of one keyspace. `now` gives ns since the epoch. Store errors pass
-    through."""
+    """The base of the classes that write records. Their methods let the store's errors pass through."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], hooks: Sequence[WriteHooks] = ()) -> None:
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], hooks: Sequence[WriteHooks] = ()
+    ) -> None:
         self._store = store
         self._mirror = mirror
         self._keys = mirror.keys
         self._now = now
         self._hooks = hooks
+
+    def _require_job(self, name: str) -> Versioned[Job]:
+        if (job := self._mirror.jobs.get(name)) is None:
+            raise JobNotFound(name)
+        return job
 
     async def _update(
         self,
@@ -170,10 +180,10 @@ class Writer:
         audit: Callable[[Record | None, New], Put] | None = None,
         commit: Commit | None = None,
     ) -> tuple[Record | None, New]:
-        """Replace one record by what `make` returns for it, and return both. None stands for an absent record.
+        """Replace a record by `make(old)`, and return the old and the new value. None stands for an absent record.
 
-        After a conflict, `make` is called again with the new value. Nothing is written if it changes nothing.
-        `audit` makes the audit entry from both values, and `commit` takes the place of `_commit`."""
+        After a conflict, `make` is called again with the current value. Nothing is written if it changes nothing.
+        `audit` builds the audit event from both values, and `commit` takes the place of `_commit`."""
         key = self._keys.of(kind).key(id)
         while True:
             current = self._mirror.get(kind, id)
@@ -201,12 +211,14 @@ class Writer:
         whereas nobody would come back for records that outlast the deletion."""
 
         async def commit(batch: Sequence[Orphan], *more: Operation) -> int | None:
-            deletes = [Delete(one.guard.key) for one in batch]
-            entries = [self._audit(by, Action.DELETED, one.kind, one.name, old=one.values) for one in batch]
-            return await self._commit([*guards, *(one.guard for one in batch)], [*more, *deletes, *entries])
+            deletes = [Delete(orphan.guard.key) for orphan in batch]
+            audit_events = [
+                self._audit(by, Action.DELETED, orphan.kind, orphan.name, old=orphan.values) for orphan in batch
+            ]
+            return await self._commit([*guards, *(orphan.guard for orphan in batch)], [*more, *deletes, *audit_events])
 
         operations = [*operations, *cascade.operations]
-        room = (MAX_PARTS - len(guards) - len(operations)) // 3  # a guard, a deletion and an audit entry for each
+        room = (MAX_PARTS - len(guards) - len(operations)) // 3  # a guard, a deletion and an audit event for each
         orphans = cascade.orphans
         while len(orphans) > room:
             if await commit(orphans[:room]) is None:
@@ -215,22 +227,22 @@ class Writer:
         return await commit(orphans, *operations)
 
     async def _commit(
-        self, guards: Sequence[Guard], operations: Sequence[Operation], deed: Deed | None = None
+        self, guards: Sequence[Guard], operations: Sequence[Operation], effect: Deed | None = None
     ) -> int | None:
-        """Return the new revision once the mirror shows it. After a conflict, return None once the mirror shows what
-        collided.
+        """Commit, and return the new revision once the mirror shows it. After a conflict, return None once the mirror
+        shows the conflicting change, so that the caller can retry.
 
-        With a `deed`, the commit is the effect of the current request. If that has a key, the commit includes its
-        receipt, or raises AlreadyDone."""
-        receipt = None
-        if deed is not None and (keyed := KEYED.get()) is not None:
-            receipt = self._keys.receipt(*keyed.id)
-            guards = [Guard(receipt, 0), *guards]
-            operations = [*operations, Put(receipt, encode(Receipt(keyed.digest, self._now(), deed)))]
+        `effect` describes what the commit does for the current request. If that request has an Idempotency-Key, the
+        commit includes its idempotency record, or raises AlreadyDoneError if the record exists."""
+        record_key = None
+        if effect is not None and (request := KEYED.get()) is not None:
+            record_key = self._keys.receipt(*request.id)
+            guards = [Guard(record_key, 0), *guards]
+            operations = [*operations, Put(record_key, encode(Receipt(request.digest, self._now(), effect)))]
         try:
             revision = await self._commit_unless_emptied(guards, operations)
         except Conflict as conflict:
-            if conflict.key == receipt:
+            if conflict.key == record_key:
                 raise AlreadyDone("", "a request with this Idempotency-Key has been carried out") from None
             entry = await self._store.get(conflict.key)
             await self._mirror.reached(0 if entry is None else entry.revision)
@@ -239,8 +251,9 @@ class Writer:
         return revision
 
     async def _commit_unless_emptied(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        """Guards of absent keys also hold in a store that has come back empty. So a commit that has no others is
-        guarded by the epoch, too. Raises Unavailable if that is gone."""
+        """Commit, but raise StoreUnavailableError if the store has lost its contents. Guards of absent keys also hold
+        in an empty store. So a commit with only such guards is also guarded by the leader's epoch record, which is
+        never deleted."""
         if self._mirror.epoch is None or any(each.revision for each in guards):
             return await self._store.commit(guards, operations)
         key, revision = self._keys.epoch(), self._mirror.epoch.revision
@@ -252,24 +265,25 @@ class Writer:
                     raise
             if (entry := await self._store.get(key)) is None:
                 raise Unavailable(EMPTY)
+            # The epoch has only changed because there is a new leader, which is no conflict for this commit.
             revision = entry.revision
 
     async def _confirm(self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
         be acknowledged. If not, return once the mirror has changed. Await nothing between reading `mirrored` and
         this call."""
-        shown = self._mirror.revision
+        mirror_revision = self._mirror.revision
         entry = await self._store.get(key)
         if (0 if entry is None else entry.revision) == (0 if mirrored is None else mirrored.revision):
             return True
-        await self._mirror.reached(shown + 1)
+        await self._mirror.reached(mirror_revision + 1)
         return False
 
     async def _lineage(self) -> Guard:
-        """Wait until the mirror shows all records that depend on jobs and channels by now. Return the condition that
-        there are no new ones."""
-        mark = await self._store.get(self._keys.lineage)
-        revision = 0 if mark is None else mark.revision
+        """Wait until the mirror shows all records that currently depend on jobs or channels. Return a guard that fails
+        if another such record is added."""
+        marker = await self._store.get(self._keys.lineage)
+        revision = 0 if marker is None else marker.revision
         await self._mirror.reached(revision)
         return Guard(self._keys.lineage, revision)
 
@@ -286,16 +300,18 @@ class Writer:
         new: FieldValues | None = None,
         version: int = 0,
     ) -> Put:
-        """Return the operation that writes an audit entry. It belongs in the commit that it is about. The entry keeps
-        the values in which `old` and `new` differ. For a job, it only names the `version`."""
-        changes, cut = differences(old, new) if old or new else ((), False)
+        """Return the operation that writes an audit event, for the commit that the event describes. The event keeps the
+        values in which `old` and `new` differ. For a job, it only names the `version`."""
+        changes, truncated = differences(old, new) if old or new else ((), False)
         detail = detail[:MAX_DETAIL]
-        entry = AuditEntry(self._now(), by, action, kind, name, run, detail, ORIGIN.get(), 1, changes, cut, version)
+        entry = AuditEntry(
+            self._now(), by, action, kind, name, run, detail, ORIGIN.get(), 1, changes, truncated, version
+        )
         return Put(self._keys.audit_entry(audit_id(entry)), encode(entry))
 
     def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
-        """Return the operations that make the last of a job's revisions its definition, and record an edit for each.
-        `restored` are the counters that a restore brings along."""
+        """Return the operations that record an edit for each of a job's revisions, and store the last revision as its
+        definition. `restored` has the counters from a backup."""
         keys, newest = self._keys, revisions[-1]
         return [
             Put(keys.job(newest.name), encode(newest.storable)),
@@ -305,15 +321,15 @@ class Writer:
             ),
         ]
 
-    def _free_group(self, job: str, wanted: int) -> int:
-        """Return `wanted`, or the next number that no run and no trigger of the job has."""
-        while (job, wanted) in self._mirror.run_records or (job, wanted) in self._mirror.triggers:
-            wanted += 1
-        return wanted
+    def _free_group(self, job: str, preferred: int) -> int:
+        """Return the first run id from `preferred` on that no run and no run request of the job has."""
+        while (job, preferred) in self._mirror.run_records or (job, preferred) in self._mirror.triggers:
+            preferred += 1
+        return preferred
 
 
 def audit_id(entry: AuditEntry) -> str:
-    """Return a new id for an audit entry. Ids sort by time."""
+    """Return a new id for an audit event. Ids sort by time."""
     return f"{entry.at:020d}-{random.getrandbits(24):06x}"
 
 
@@ -339,10 +355,10 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
 
     @abstractmethod
     def _values(self, name: str, record: Stored) -> FieldValues:
-        """Return the values that acts keep of a record that has a `_content`. Secrets must be concealed."""
+        """Return the values that audit events keep of a record that is not deleted. Secrets must be concealed."""
 
     def _content(self, record: Stored) -> msgspec.Struct | None:
-        """Return the part of a record that users edit; None if the record only marks a deletion."""
+        """Return the part of a record that users edit, or None if the record only marks a deletion."""
         assert isinstance(record, msgspec.Struct), "all records are structs"
         return record
 
@@ -357,14 +373,15 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
     async def _put(
         self, name: str, make: Callable[[Stored | None], New], *, by: str, commit: Commit | None = None
     ) -> tuple[Stored | None, New]:
-        """Replace a record by what `make` returns for it, and return both. None stands for an absent record."""
+        """Replace a record by `make(old)`, and return the old and the new value. None stands for an absent record."""
 
         def audit(old: Stored | None, new: Any) -> Put:
             hidden = () if old is None or new is None else self._hidden_changes(name, old, new)
             before, after = (None if record is None else self._content(record) for record in (old, new))
+            action = Action.CREATED if before is None else Action.CHANGED
             return self._audit(
                 by,
-                Action.DELETED if after is None else Action.CREATED if before is None else Action.CHANGED,
+                Action.DELETED if after is None else action,
                 self._audited_as,
                 name,
                 detail=", ".join((*changed_fields(before, after), *hidden)),
@@ -375,6 +392,6 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         return await self._update(self._kind, name, make, audit, commit)
 
     async def _delete(self, name: str, check: Callable[[Stored | None], None], *, by: str) -> Stored | None:
-        """Delete a record unless `check` raises an error, and return it as it was; None if there is none."""
+        """Delete a record unless `check` raises an error, and return it as it was, or None if there is none."""
         old, _ = await self._put(name, check, by=by)
         return old

@@ -1,10 +1,8 @@
-"""Who may use the API: roles, tokens and sessions."""
+"""Writes the records that decide who may use the API: roles, tokens and sign-in sessions."""
 
 from __future__ import annotations
 
-import asyncio
 import functools
-import logging
 import secrets
 from collections.abc import Callable, Sequence
 from typing import Final, Generic, TypeVar
@@ -16,67 +14,55 @@ from dkronpy.core.model.auth.credentials import TokenRecord, WebSession, digest_
 from dkronpy.core.model.auth.roles import BUILT_IN, Role
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, parse_duration
+from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Change, Mirror
 from dkronpy.storage.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, first_names, guard
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, StoreError
-
-log = logging.getLogger(__name__)
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Notes when records were last used, and from where, without a write for each use.
 
 Used = TypeVar("Used", TokenRecord, WebSession)
 
-APART: Final = 300 * SECOND
-"""How long (ns) after a record's last use that is stored no further one is."""
-_PAUSE: Final = 5.0
-"""Seconds between checks whether uses have to be written."""
+APART: Final = 5 * MINUTE
+"""After a record's last use was stored, no further use is stored for this long."""
 
 
 class Uses(Writer, Generic[Used]):
-    """The uses of the records of one kind."""
+    """Collects the uses of tokens or sessions in memory. `Catalog.run` calls `flush` periodically."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], kind: RecordKind[str, Used]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], kind: RecordKind[str, Used]) -> None:
         super().__init__(store, mirror, now)
         self._kind = kind
-        self._last: dict[str, tuple[int, str]] = {}
-        """The last use of each record, as time (ns) and address, until it is written."""
+        self._pending: dict[str, tuple[TimeNs, str]] = {}
+        """The time and the client's address of each record's last use, until that use is written."""
 
     def note(self, id: str, address: str) -> None:
-        """Note that a request from this address has used a record. `write` writes it later."""
-        self._last[id] = self._now(), address
-
-    async def run(self) -> None:
-        """Write the uses until cancelled."""
-        while True:
-            await asyncio.sleep(_PAUSE)
-            try:
-                await self.write()
-            except StoreError as error:
-                log.warning("the last use of %s can't be written: %s; trying again", self._kind.name, error)
+        """Note that a request from this address has used a record."""
+        self._pending[id] = self._now(), address
 
     async def write(self) -> None:
-        """Write the last use of each record, unless another one was stored in the last minutes. Raises StoreError."""
-        for id, use in [*self._last.items()]:
+        """Write the last use of each record, unless a use was stored in the last minutes. Raises StoreError."""
+        for id, use in [*self._pending.items()]:
             record = self._mirror.get(self._kind, id)
             if record is not None:
                 if self._now() - record.value.used < APART:
                     continue
                 await self._update(self._kind, id, functools.partial(_with_use, *use))
-            if self._last[id] == use:
-                del self._last[id]
+            # A newer use may have been noted during the write.
+            if self._pending[id] == use:
+                del self._pending[id]
 
 
-def _with_use(at: int, address: str, record: Used | None) -> Used | None:
-    """Return the record with this use, if it is the last one."""
+def _with_use(at: TimeNs, address: str, record: Used | None) -> Used | None:
+    """Return the record with this use, unless the record was used or created later."""
     if record is None or at <= max(record.used, record.since):
         return record
     return replace(record, used=at, used_from=address)
 
 
-# ---- The roles that administrators define, beside those that are built in.
+# ---- The roles that administrators define, in addition to the built-in roles.
 
 
 class Roles(NamedRecords[Role]):
@@ -90,7 +76,7 @@ class Roles(NamedRecords[Role]):
         return {field: value for field, value in record.document().items() if field != "name"}
 
     async def put(self, role: Role, *, by: str) -> tuple[Role | None, Role]:
-        """Write a role that is not built in. Return the old and the new one."""
+        """Write a role that is not built in. Return the old and the new role."""
 
         def make(old: Role | None) -> Role:
             new = replace(role, since=self._now(), by=by)
@@ -99,7 +85,8 @@ class Roles(NamedRecords[Role]):
         return await self._put(role.name, make, by=by)
 
     async def delete(self, name: str, *, by: str) -> Role | None:
-        """Delete a role, and return it as it was; None if there is none. Raises HasDependents if tokens have it."""
+        """Delete a role, and return it as it was, or None if there is none. Raises HasDependentsError if tokens have
+        it."""
 
         def check(_: Role | None) -> None:
             if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has(name)):
@@ -109,28 +96,28 @@ class Roles(NamedRecords[Role]):
 
 
 def all_roles(mirror: Mirror) -> dict[str, Role]:
-    """Return every role by name, the built-in ones first."""
+    """Return every role by name, the built-in roles first."""
     stored = {name: role.value for name, role in sorted(mirror.roles.items())}
     return {**BUILT_IN, **{name: role for name, role in stored.items() if name not in BUILT_IN}}
 
 
 # ---- Tokens that administrators make.
 
-REMEMBERED: Final = parse_duration("30d")
-"""How long (ns) the record of a revoked token stays, so that its users are told."""
-_TOKENS_SWEPT: Final = 5
-"""The most old records that are deleted when a token is made."""
+REMEMBERED: Final = 30 * DAY
+"""The record of a revoked token is kept this long, so that clients can be told why the token is rejected."""
+_MAX_PRUNED_TOKENS: Final = 5
+"""Creating a token also deletes up to this many records of tokens that were revoked long ago."""
 
 
 class Tokens(NamedRecords[TokenRecord]):
     _audited_as = ObjectKind.TOKEN
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         super().__init__(store, mirror, now)
         self.uses = Uses(store, mirror, now, self._kind)
         self._names: dict[str, str] | None = None
-        """By digest, until a token changes."""
-        mirror.subscribe(self._changed, self._kind)
+        """A cache of the token names by digest. It is dropped when a token changes."""
+        mirror.subscribe(self._on_changes, self._kind)
 
     @property
     def _kind(self) -> RecordKind[str, TokenRecord]:
@@ -142,7 +129,7 @@ class Tokens(NamedRecords[TokenRecord]):
     def _content(self, record: TokenRecord) -> TokenRecord | None:
         return None if record.revoked else record
 
-    def _changed(self, _: Sequence[Change]) -> None:
+    def _on_changes(self, _: Sequence[Change]) -> None:
         self._names = None
 
     def find(self, digest: str) -> tuple[str, TokenRecord] | None:
@@ -152,9 +139,9 @@ class Tokens(NamedRecords[TokenRecord]):
         name = self._names.get(digest)
         return None if name is None else (name, self._mirror.tokens[name].value)
 
-    async def create(self, name: str, roles: Sequence[str], expires: int, *, by: str) -> tuple[str, TokenRecord]:
+    async def create(self, name: str, roles: Sequence[str], expires: TimeNs, *, by: str) -> tuple[str, TokenRecord]:
         """Make a token that has these roles until it `expires` (0: for ever). Return its text, which can't be read
-        again later, and its record. Raises NameTaken, and JobError if there is no such role."""
+        again later, and its record. Raises RecordExistsError, and JobError if there is no such role."""
         text = new_token()
         while True:
             now = self._now()
@@ -164,16 +151,16 @@ class Tokens(NamedRecords[TokenRecord]):
                 raise NameTaken("name", f"there is a token {name!r} already: revoke it, or choose another name")
             record = TokenRecord(digest_of(text), tuple(dict.fromkeys(roles)), now, by, expires)
             key = self._keys.token(name)
-            granted = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
-            guards = [guard(key, existing), *granted]
+            role_guards = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
+            guards = [guard(key, existing), *role_guards]
             operations: list[Operation] = [Put(key, encode(record))]
             detail, values = ", ".join(record.roles), self._values(name, record)
             operations.append(self._audit(by, Action.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
-            for old in self._forgotten(now, name):
+            for old in self._find_prunable(now, name):
                 guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
             # Writing the roles again, unchanged, stops a deletion that began before the token was there.
-            stored = [await self._store.get(role.key) for role in granted]
+            stored = [await self._store.get(role.key) for role in role_guards]
             operations += [Put(entry.key, entry.value) for entry in stored if entry is not None]
             if await self._commit(guards, operations) is not None:
                 return text, record
@@ -184,14 +171,14 @@ class Tokens(NamedRecords[TokenRecord]):
             if role not in known:
                 raise JobError(f"roles.{index}", f"there is no role {role!r}: choose from {', '.join(known)}")
 
-    def _forgotten(self, now: int, new: str) -> list[str]:
-        """Return some tokens that were revoked long ago."""
+    def _find_prunable(self, now: TimeNs, new_name: str) -> list[str]:
+        """Return the names of a few tokens that were revoked long ago, except for the token that is being created."""
         tokens = self._mirror.tokens.items()
-        old = [name for name, token in tokens if 0 < token.value.revoked < now - REMEMBERED and name != new]
-        return old[:_TOKENS_SWEPT]
+        old = [name for name, token in tokens if 0 < token.value.revoked < now - REMEMBERED and name != new_name]
+        return old[:_MAX_PRUNED_TOKENS]
 
     async def revoke(self, name: str, *, by: str) -> TokenRecord | None:
-        """Let a token allow nothing any more, and return it as it was; None if there is none."""
+        """Revoke a token, and return its previous record, or None if there is no such active token."""
 
         def make(old: TokenRecord | None) -> TokenRecord | None:
             return old if old is None or old.revoked else replace(old, revoked=self._now())
@@ -200,19 +187,19 @@ class Tokens(NamedRecords[TokenRecord]):
         return None if old is None or old.revoked else old
 
 
-# ---- Sessions of people who have signed in. Every server knows them.
+# ---- Sessions of users who have signed in. Every server knows them.
 
-_SESSIONS_SWEPT: Final = 20
-"""Expired sessions that are deleted when a new one begins."""
+_MAX_PRUNED_SESSIONS: Final = 20
+"""Beginning a session also deletes up to this many expired sessions."""
 
 
 class WebSessions(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         super().__init__(store, mirror, now)
         self.uses = Uses(store, mirror, now, self._keys.session)
 
     def find(self, cookie: str) -> tuple[str, WebSession] | None:
-        """Return the id and the record of the session with this cookie; None if it has ended."""
+        """Return the id and the record of the session with this cookie, or None if it has ended."""
         id = digest_of(cookie)
         session = self._mirror.sessions.get(id)
         return None if session is None or session.value.expires <= self._now() else (id, session.value)
@@ -224,11 +211,11 @@ class WebSessions(Writer):
         return dict(sorted(sessions.items(), key=lambda item: item[1].since, reverse=True))
 
     async def begin(self, session: WebSession, roles: Sequence[str]) -> str:
-        """Store a new session, which begins now, and return its cookie. Its act records the person's `roles`."""
+        """Store a new session and return its cookie. The audit event records the user's `roles`."""
         cookie = secrets.token_urlsafe(32)
         key = self._keys.session(digest_of(cookie))
         now = self._now()
-        old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_SESSIONS_SWEPT]
+        old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_MAX_PRUNED_SESSIONS]
         operations: list[Operation] = [Put(key, encode(session))]
         operations += [Delete(self._keys.session(id)) for id in old]
         values = {"groups": session.groups, "roles": roles, "expires_at": rfc3339(session.expires)}
@@ -237,21 +224,21 @@ class WebSessions(Writer):
         return cookie
 
     async def end(self, id: str, *, by: str) -> WebSession | None:
-        """End a session and return it as it was; None if there is none."""
+        """End a session and return it as it was, or None if there is none."""
         old, _ = await self._update(
             self._keys.session,
             id,
             lambda _: None,
-            lambda old, _: self._ended(by, "" if old is None else old.name),
+            lambda old, _: self._audit_end(by, "" if old is None else old.name),
         )
         return old
 
-    def _ended(self, by: str, name: str) -> Put:
+    def _audit_end(self, by: str, name: str) -> Put:
         return self._audit(by, Action.SIGNED_OUT if by == name else Action.ENDED, ObjectKind.SESSION, name)
 
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
-        """End the sessions that began with this sign-in at the provider, or without `provider_session`, all of this
-        person. Return how many there were."""
+        """End the sessions that began with this sign-in at the identity provider, or all of the user's sessions if
+        `provider_session` is empty. Return their number."""
         return await self.end_all(
             lambda session: (
                 session.issuer == issuer
@@ -261,9 +248,9 @@ class WebSessions(Writer):
             by=by,
         )
 
-    async def end_all(self, chosen: Callable[[WebSession], bool], *, by: str) -> int:
-        """End the chosen sessions. Return how many there were."""
-        ended = [id for id, session in self.open().items() if chosen(session)]
+    async def end_all(self, should_end: Callable[[WebSession], bool], *, by: str) -> int:
+        """End the sessions for which `should_end` returns true, and return their number."""
+        ended = [id for id, session in self.open().items() if should_end(session)]
         for id in ended:
             await self.end(id, by=by)
         return len(ended)

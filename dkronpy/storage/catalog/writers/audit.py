@@ -1,4 +1,4 @@
-"""Audit entries that have no commit of their own, and the archive of all entries."""
+"""Writes the audit events that are not part of another commit, and copies all audit events to an archive."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import ORIGIN, Writer, audit_id
@@ -25,95 +25,93 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-# ---- Entries for what changes nothing in the store, such as requests that were refused.
+# ---- Events for actions that change nothing in the store, such as requests that were refused.
 
-ROW: Final = 600 * SECOND
-"""For how long (ns) repetitions are counted in one entry."""
+ROW: Final = 10 * MINUTE
+"""Within a window of this length, repetitions of an action are counted in one event."""
 OF_ADDRESS: Final = 20
-"""How many records the refusals of one address can make meanwhile. Further ones are only counted, so that strangers
-can't fill the store."""
+"""The number of events that refused requests from one address can create in a window. Further refusals are only
+counted, so that strangers can't fill the store."""
 OF_ALL: Final = 200
-"""The same for all refusals."""
+"""The number of events that refused requests from all addresses together can create in a window."""
 PAUSE: Final = 0.5
-"""Seconds between two commits, and before a failed one is repeated."""
 LAST: Final = 3.0
-"""Seconds that a stopping server has for its last entries."""
-_AT_ONCE: Final = MAX_PARTS // 2
-_MAX_NAME: Final = 200
+_EVENTS_PER_COMMIT: Final = MAX_PARTS // 2
+_MAX_TEXT_CHARS: Final = 200
 
 Archive = Callable[[str, AuditEntry], None]
-"""Keeps an entry, given with its id, outside of the store."""
+"""A function that keeps an audit event, given with its id, outside of the store."""
 
 
 class Auditor(Writer):
-    """Writes entries in the background: no request waits for them, or fails with them."""
+    """Writes audit events in the background, so that no request waits for them or fails with them."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], archive: Archive | None = None) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], archive: Archive | None = None) -> None:
         super().__init__(store, mirror, now)
         self._archive = archive
-        self._began = 0
-        self._rows: dict[AuditEntry, str] = {}
-        """The id of each record, by the entry without its time."""
-        self._refused = Counter[str]()
-        """The number of records of refusals, by address."""
-        self._counted: dict[str, AuditEntry] = {}
-        """The entries of this row by id, as they are now."""
+        self._window_start = 0
+        self._ids_by_template: dict[AuditEntry, str] = {}
+        """The id of each event in the current window, by its template, which is the event without its time."""
+        self._refusal_counts = Counter[str]()
+        """The number of events for refusals in the current window, by address."""
+        self._window_events: dict[str, AuditEntry] = {}
+        """The events of the current window with their latest counts, by id."""
         self._unwritten: dict[str, AuditEntry] = {}
-        self._news = asyncio.Event()
+        self._has_unwritten = asyncio.Event()
 
     def note(self, by: str, action: Action, kind: ObjectKind, name: str = "", detail: str = "") -> None:
-        """Record what somebody did. If the same was done before in a row, only count it."""
+        """Record what somebody did. If the same happened before in the current window, only count it."""
         now = self._now()
-        if not self._began <= now < self._began + ROW:
-            self._began = now
-            self._rows.clear()
-            self._refused.clear()
-            self._counted.clear()
-        row = AuditEntry(
-            0, _printable(by), action, kind, _printable(name), "", _printable(detail)[:MAX_DETAIL], ORIGIN.get()
+        if not self._window_start <= now < self._window_start + ROW:
+            self._window_start = now
+            self._ids_by_template.clear()
+            self._refusal_counts.clear()
+            self._window_events.clear()
+        template = AuditEntry(
+            0, _sanitize(by), action, kind, _sanitize(name), "", _sanitize(detail)[:MAX_DETAIL], ORIGIN.get()
         )
-        if not row.allowed:
-            row = self._limited(row)
-        if (id := self._rows.get(row)) is None:
-            entry = msgspec.structs.replace(row, at=now)
-            id = self._rows[row] = audit_id(entry)
+        if not template.allowed:
+            template = self._limit_refusal(template)
+        if (id := self._ids_by_template.get(template)) is None:
+            event = msgspec.structs.replace(template, at=now)
+            id = self._ids_by_template[template] = audit_id(event)
         else:
-            entry = self._counted[id]
-            entry = msgspec.structs.replace(entry, count=entry.count + 1)
-        self._counted[id] = self._unwritten[id] = entry
+            event = self._window_events[id]
+            event = msgspec.structs.replace(event, count=event.count + 1)
+        self._window_events[id] = self._unwritten[id] = event
         # Of many refusals, only the 1st, 2nd, 4th, 8th … is archived.
-        if self._archive is not None and (entry.allowed or entry.count & (entry.count - 1) == 0):
-            self._archive(id, entry)
-        self._news.set()
+        if self._archive is not None and (event.allowed or event.count & (event.count - 1) == 0):
+            self._archive(id, event)
+        self._has_unwritten.set()
 
-    def _limited(self, row: AuditEntry) -> AuditEntry:
-        """Return the row in which a refusal is counted."""
-        if row not in self._rows and self._refused[row.origin] >= OF_ADDRESS:
-            row = AuditEntry(0, row.by, row.action, row.kind, origin=row.origin)
-        if row not in self._rows and self._refused.total() >= OF_ALL:
-            row = AuditEntry(0, "", row.action, row.kind)
-        if row not in self._rows:
-            self._refused[row.origin] += 1
-        return row
+    def _limit_refusal(self, template: AuditEntry) -> AuditEntry:
+        """Return the template under which a refusal is counted. Beyond the limits it has fewer details."""
+        if template not in self._ids_by_template and self._refusal_counts[template.origin] >= OF_ADDRESS:
+            template = AuditEntry(0, template.by, template.action, template.kind, origin=template.origin)
+        if template not in self._ids_by_template and self._refusal_counts.total() >= OF_ALL:
+            template = AuditEntry(0, "", template.action, template.kind)
+        if template not in self._ids_by_template:
+            self._refusal_counts[template.origin] += 1
+        return template
 
     async def run(self) -> None:
-        """Write what is noted until cancelled, and then what is left if the store takes it soon."""
+        """Write recorded events until the task is cancelled. Then try briefly to write the remaining events."""
         failures = FirstFailure(log)
         try:
             while True:
-                await self._news.wait()
-                self._news.clear()
+                await self._has_unwritten.wait()
+                self._has_unwritten.clear()
                 try:
                     await self._flush()
                     failures.succeeded()
                 except StoreError as error:
                     failures.failed("can't record acts in the store, trying again: %s", error)
-                    self._news.set()
+                    self._has_unwritten.set()
                 await asyncio.sleep(PAUSE)
         finally:
-            await self._finish()
+            await self._flush_at_shutdown()
 
-    async def _finish(self) -> None:
+    async def _flush_at_shutdown(self) -> None:
         try:
             async with asyncio.timeout(LAST):
                 await self._flush()
@@ -121,25 +119,25 @@ class Auditor(Writer):
             log.warning("%d acts are not in the store: %s", len(self._unwritten), error or "it does not answer")
 
     async def _flush(self) -> None:
-        """Write what has been noted. Raises StoreError."""
-        while part := dict(list(self._unwritten.items())[:_AT_ONCE]):
-            puts = [Put(self._keys.audit_entry(id), encode(entry)) for id, entry in part.items()]
+        while part := dict(list(self._unwritten.items())[:_EVENTS_PER_COMMIT]):
+            puts = [Put(self._keys.audit_entry(id), encode(event)) for id, event in part.items()]
             await self._commit_unless_emptied([], puts)
-            for id, entry in part.items():
-                if self._unwritten[id] is entry:
+            for id, event in part.items():
+                # If the event was counted again during the commit, it must be written again.
+                if self._unwritten[id] is event:
                     del self._unwritten[id]
 
 
-def _printable(text: str) -> str:
+def _sanitize(text: str) -> str:
     """Return the beginning of a text, without what JSON or a database can't hold."""
-    return text[:_MAX_NAME].encode("utf-8", "replace").decode().replace("\0", "�")
+    return text[:_MAX_TEXT_CHARS].encode("utf-8", "replace").decode().replace("\0", "�")
 
 
-# ---- Archiving the entries that writers commit.
+# ---- Archiving the audit events that writers commit.
 
 
 class ArchivedStore(Store):
-    """Passes every call on to `store`, and each entry that was committed to `archive`."""
+    """Forwards every call to `store`, and passes each committed audit event to `archive`."""
 
     def __init__(self, store: Store, keys: Keys, archive: Archive) -> None:
         self._store = store
@@ -166,12 +164,12 @@ class ArchivedStore(Store):
         try:
             revision = await self._store.commit(guards, operations)
         except OutcomeUnknown:
-            self._pass_on(operations)  # better an entry too many than one too few
+            self._archive_events(operations)  # an extra event in the archive is better than a missing event
             raise
-        self._pass_on(operations)
+        self._archive_events(operations)
         return revision
 
-    def _pass_on(self, operations: Sequence[Operation]) -> None:
+    def _archive_events(self, operations: Sequence[Operation]) -> None:
         for operation in operations:
             if isinstance(operation, Put) and operation.key.startswith(self._prefix):
                 self._archive(operation.key.removeprefix(self._prefix), self._kind.decode(operation.value))

@@ -1,4 +1,5 @@
-"""Writes the cluster's time zone."""
+"""Writes the cluster's default time zone. At first it follows the time zone of one server's host. Once it is pinned or
+a user has chosen a zone, changes on that host no longer affect it."""
 
 from __future__ import annotations
 
@@ -12,15 +13,15 @@ from dkronpy.storage.store.contract import Put
 
 class ClusterZones(Writer):
     async def begin(self, name: str, *, server: str) -> None:
-        """Record the zone of a server's host as the cluster's, unless it has one."""
-        await self._update(self._keys.zone, None, lambda old: old or _first(name, server))
+        """Make `name`, the zone of a server's host, the cluster's zone, unless the cluster already has a zone."""
+        await self._update(self._keys.zone, None, lambda old: old or _initial_zone(name, server))
 
     async def pin(self) -> None:
         """Keep the zone from following a host."""
         await self._update(self._keys.zone, None, lambda old: old and old.pinned)
 
     async def follow(self, name: str, *, server: str) -> bool:
-        """Change to the new zone of a server's host, if the cluster follows that one. Return whether it has changed."""
+        """Adopt the new zone of a server's host if the cluster follows that host. Return whether the zone changed."""
         by = f"the host of {server}"
 
         def make(old: ClusterZone | None) -> ClusterZone | None:
@@ -28,22 +29,22 @@ class ClusterZones(Writer):
                 return old
             return old.changed(name, rule_of(name), self._now(), by=by)
 
-        old, new = await self._update(self._keys.zone, None, make, lambda old, _: self._changed(old, name, by))
+        old, new = await self._update(self._keys.zone, None, make, lambda old, _: self._audit_change(old, name, by))
         return old != new
 
     async def choose(self, name: str, *, by: str) -> None:
-        """Change to a zone, and keep it whatever the hosts have."""
+        """Change the cluster's zone to `name`, and pin it."""
 
         def make(old: ClusterZone | None) -> ClusterZone:
-            current = (old or _first(default_zone().name, "")).pinned
+            current = (old or _initial_zone(default_zone().name, "")).pinned
             return current if current.name == name else current.changed(name, rule_of(name), self._now(), by=by)
 
-        await self._update(self._keys.zone, None, make, lambda old, _: self._changed(old, name, by))
+        await self._update(self._keys.zone, None, make, lambda old, _: self._audit_change(old, name, by))
 
-    def _changed(self, old: ClusterZone | None, name: str, by: str) -> Put:
+    def _audit_change(self, old: ClusterZone | None, name: str, by: str) -> Put:
         before, after = {"timezone": None if old is None else old.name}, {"timezone": name}
         return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after)
 
 
-def _first(name: str, server: str) -> ClusterZone:
+def _initial_zone(name: str, server: str) -> ClusterZone:
     return ClusterZone((ZonePeriod(name, rule_of(name)),), server)

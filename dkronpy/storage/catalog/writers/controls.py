@@ -1,4 +1,5 @@
-"""Records that apply to all jobs: what limits their runs, and what the servers tell each other."""
+"""Writes the records that apply to all jobs: the pause, settings, drained nodes, calendars, concurrency groups and the
+descriptions of executors."""
 
 from __future__ import annotations
 
@@ -12,6 +13,7 @@ from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevisi
 from dkronpy.core.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause
 from dkronpy.core.options.options import Description
 from dkronpy.core.values.differences import FieldValues, concealed
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writing import MOST_NAMED, HasDependents, NamedRecords, Owned, Writer, is_owned
@@ -47,18 +49,18 @@ class Controls(Writer):
             self._keys.settings,
             None,
             lambda old: old if old and old.env == env else ClusterSettings(env, self._now(), by),
-            lambda old, _: self._changed_env({} if old is None else old.env, env, by),
+            lambda old, _: self._audit_env_change({} if old is None else old.env, env, by),
         )
         return settings
 
-    def _changed_env(self, old: dict[str, str], new: dict[str, str], by: str) -> Put:
-        """Record the names of the variables that differ. Their values may be secrets."""
+    def _audit_env_change(self, old: dict[str, str], new: dict[str, str], by: str) -> Put:
+        """Return an audit event with the names of the changed variables. Their values may be secrets."""
         names = ", ".join(name for name in {**old, **new} if old.get(name) != new.get(name))
         before, after = ({"env": concealed(env)} for env in (old, new))
         return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=names, old=before, new=after)
 
     async def drain(self, node: str, *, by: str) -> Drain:
-        """Keep tags from picking a node. If it is drained already, keep that record."""
+        """Take a node out of service, so that jobs no longer select it by its tags. Keep an existing drain record."""
         _, drain = await self._update(
             self._keys.drain,
             node,
@@ -68,7 +70,7 @@ class Controls(Writer):
         return drain
 
     async def undrain(self, node: str, *, by: str) -> bool:
-        """Let tags pick a node again. Return whether it was drained."""
+        """Put a node back into service. Return whether it was drained."""
         drain, _ = await self._update(
             self._keys.drain,
             node,
@@ -80,10 +82,10 @@ class Controls(Writer):
 
 # ---- Calendars, each stored with its latest revisions.
 
-KEPT_REVISIONS: Final = 7 * 86_400_000_000_000
-"""How long (ns) a replaced revision is kept. Fires that are decided later than that follow a newer revision."""
+KEPT_REVISIONS: Final = 7 * DAY
+"""A replaced revision is kept this long, because runs that are decided late follow the revision of their due time."""
 MAX_RECORD: Final = 200_000
-"""The most bytes of a calendar with its earlier revisions."""
+"""The size limit of a calendar together with its earlier revisions."""
 
 
 class Calendars(NamedRecords[CalendarRecord]):
@@ -100,7 +102,7 @@ class Calendars(NamedRecords[CalendarRecord]):
         return record.revisions[-1].calendar if record.revisions else None
 
     async def put(self, name: str, calendar: Calendar | None, *, by: str) -> None:
-        """Write a calendar, or with None delete it. Raises HasDependents if jobs use a calendar that is to be
+        """Write a calendar, or with None delete it. Raises HasDependentsError if jobs use a calendar that is to be
         deleted."""
 
         def make(old: CalendarRecord | None) -> CalendarRecord | None:
@@ -109,15 +111,15 @@ class Calendars(NamedRecords[CalendarRecord]):
                 raise HasDependents("calendars", f"calendar {name!r} is used by {', '.join(users[:MOST_NAMED])}")
             if (None if old is None else self._content(old)) == calendar:
                 return old
-            return _with(() if old is None else old.revisions, calendar, self._now(), by)
+            return _add_revision(() if old is None else old.revisions, calendar, self._now(), by)
 
         await self._put(name, make, by=by)
 
 
-def _with(old: tuple[CalendarRevision, ...], calendar: Calendar | None, now: int, by: str) -> CalendarRecord:
+def _add_revision(old: tuple[CalendarRevision, ...], calendar: Calendar | None, now: TimeNs, by: str) -> CalendarRecord:
     """Return a record with one more revision."""
     since = max(now, old[-1].since + 1) if old else now
-    # A revision applies until the next one begins. Revisions that ended long ago no longer matter to any fire.
+    # A revision applies until the next one begins. Revisions that ended long ago no longer matter to any run.
     kept = [revision for revision, following in pairwise(old) if following.since > now - KEPT_REVISIONS]
     record = CalendarRecord((*kept, *old[-1:], CalendarRevision(since, by, calendar)))
     while len(record.revisions) > 1 and len(encode(record)) > MAX_RECORD:
@@ -129,8 +131,8 @@ def _with(old: tuple[CalendarRevision, ...], calendar: Calendar | None, now: int
 
 
 class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
-    """A group that comes from a directory is changed only with that directory as `source`, or with `take`. Other
-    changes raise Owned."""
+    """Writes concurrency groups. A group that was loaded from a directory can only be changed with that directory as
+    `source`, or with `take`, which detaches it from the directory. Other changes raise OwnedByDirectoryError."""
 
     _audited_as = ObjectKind.GROUP
 
@@ -144,7 +146,7 @@ class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
     async def define(
         self,
         name: str,
-        places: int,
+        slots: int,
         description: str,
         *,
         by: str,
@@ -152,11 +154,11 @@ class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
         take: bool = False,
         removed_from: str = "",
     ) -> bool:
-        """Let up to `places` runs of the group be in flight. Return whether the group is new."""
+        """Let up to `slots` runs of the group be in flight. Return whether the group is new."""
 
         def make(old: ConcurrencyGroup | None) -> ConcurrencyGroup:
             _check_owner(name, old, source, take)
-            return ConcurrencyGroup(places, description, self._now(), by, source, removed_from)
+            return ConcurrencyGroup(slots, description, self._now(), by, source, removed_from)
 
         old, _ = await self._put(name, make, by=by)
         return old is None
@@ -171,7 +173,7 @@ def _check_owner(name: str, old: ConcurrencyGroup | None, source: str, take: boo
         raise Owned.group(name, old)
 
 
-# ---- Descriptions of the executors that packages on some nodes have, for the servers that lack these packages.
+# ---- Descriptions of the executors that plug-ins provide on some nodes, for the servers that lack these plug-ins.
 
 
 class ExecutorDescriptions(Writer):

@@ -1,4 +1,7 @@
-"""Writes what hosts report about the runs of external jobs."""
+"""Stores what hosts report about external runs, which are runs of a job that something outside the cluster starts.
+
+A host names its run by an `id` of its own. The cluster gives the run a `group`, a number close to its start time. A
+fire is a time at which the job is due. It counts as missed if no run is reported for it."""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ from dkronpy.core.planner.results import MAX_ERROR, finished
 from dkronpy.core.planner.timing.clock_correction import TOLERANCE
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.fields import MAX_TEXT
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import HOUR, SECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -36,19 +39,17 @@ log = logging.getLogger(__name__)
 # ---- Reports and output. Any server can store them, also while nobody leads.
 
 GROUP_OFFSET: Final = SECOND // 20
-"""A run gets a group up to this many ns after its start. That keeps it apart from a fire at the same time and from runs
-on other hosts."""
-AROUND: Final = 3600 * SECOND
-"""How far (ns) from its start a run is looked for in the history, because its host's clock may have been set."""
-_NEWEST: Final = 20
-"""Among how many executions the newest fire is looked for. The others are runs without a fire."""
-_PIECE: Final = 1 << 20
-"""How many bytes of output are copied at a time."""
+"""A run's group is up to this much later than its start, to keep it apart from a fire and from runs on other hosts."""
+AROUND: Final = HOUR
+"""A run in the history matches a report if their start times are this close. The host's clock may have been set."""
+_FIRE_SEARCH_EXECUTIONS: Final = 20
+"""The newest fire is looked for among this many executions, because unscheduled runs may have followed it."""
+_COPY_CHUNK_BYTES: Final = 1 << 20
 
 
 class ExternalRuns(Writer):
     def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], int], history: History, feed: OutputFeed
+        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], history: History, feed: OutputFeed
     ) -> None:
         super().__init__(store, mirror, now)
         self._history = history
@@ -58,65 +59,69 @@ class ExternalRuns(Writer):
         """Store what a host reports about its run `id`, and return the key of the run's execution. Reports may come
         late, repeatedly and in any order.
 
-        Raises JobNotFound, RunsHere, and HistoryError if the history is needed to recognise an old run."""
+        Raises JobNotFoundError, NotExternalError, and HistoryError if the history is needed to recognise an old run."""
         while True:
             now = self._now()
-            known = self._known(name, id)
-            new = _report(spec, now, by)
-            if known is None:
+            existing = self._get_report(name, id)
+            new = _build_report(spec, now, by)
+            if existing is None:
                 job = self.external(name)
                 started = new.started or now
-                # A run stays in the store for some time after its end, so a newer one isn't in the history alone.
-                stored = await self._stored(name, id, started) if started < now - KEPT // 2 else None
+                # A run stays in the store for some time after its end, so only old runs must be sought in the history.
+                stored = await self._find_in_history(name, id, started) if started < now - KEPT // 2 else None
                 if stored is not None:
                     return await self._replace_lost(stored, new)
                 new = await self.placed(job, id, new)
             else:
-                new = known.value.joined(new)
-                if not known.value.host:
-                    missed = await self._missed(self.external(name), new.local or new.started or now)
+                new = existing.value.joined(new)
+                if not existing.value.host:
+                    missed = await self._find_missed_fire(self.external(name), new.local or new.started or now)
                     new = msgspec.structs.replace(new, missed=missed)
-            key, place = (name, new.group, 1, new.host), self._keys.host_report(name, id)
-            early = None if known is None or known.value.host else (name, new.group, 1, "")
-            if early is not None:
-                await self._copy_output(early, key)
-            if new.failed and (known is None or known.value.finished is None):
-                said = spec.error.encode(errors="replace") or await self.end_of_output(name, new)
-                new = msgspec.structs.replace(new, cause=common_cause(said, new.host))
-            if known is not None and new == known.value:
-                if await self._confirm(place, known):
+            key, report_key = (name, new.group, 1, new.host), self._keys.host_report(name, id)
+            # Output that arrived before the first report was stored under a preliminary key without a host name.
+            preliminary_key = None if existing is None or existing.value.host else (name, new.group, 1, "")
+            if preliminary_key is not None:
+                await self._copy_output(preliminary_key, key)
+            if new.failed and (existing is None or existing.value.finished is None):
+                error_text = spec.error.encode(errors="replace") or await self.end_of_output(name, new)
+                new = msgspec.structs.replace(new, cause=common_cause(error_text, new.host))
+            if existing is not None and new == existing.value:
+                if await self._confirm(report_key, existing):
                     return key
-            elif await self._commit([guard(place, known)], [Put(place, encode(new))]) is not None:
-                if early is not None:  # more may have arrived before the commit
-                    await self._copy_output(early, key)
-                    await self._history.write([Execution(*early)], [])  # output can only be deleted with its execution
-                    await self._history.rewrite(name, {early: None})
+            elif await self._commit([guard(report_key, existing)], [Put(report_key, encode(new))]) is not None:
+                if preliminary_key is not None:  # more may have arrived before the commit
+                    await self._copy_output(preliminary_key, key)
+                    await self._history.write(
+                        [Execution(*preliminary_key)], []
+                    )  # output can only be deleted with its execution
+                    await self._history.rewrite(name, {preliminary_key: None})
                 return key
 
     async def put_output(self, name: str, id: str, offset: int, data: bytes) -> Key:
         """Store part of a run's output, and return the key of the run's execution. The output may arrive before the
         first report of the run. Then the key is preliminary. Raises what `put` raises."""
         while True:
-            known = self._known(name, id)
-            if known is None:
+            existing = self._get_report(name, id)
+            if existing is None:
                 job = self.external(name)
-                stored = await self._stored(name, id)
+                stored = await self._find_in_history(name, id)
                 if stored is None:
-                    now, place = self._now(), self._keys.host_report(name, id)
-                    report = HostReport(self._group(job, id, now), max(now, job.created))
-                    await self._commit([guard(place, None)], [Put(place, encode(report))])
+                    now, report_key = self._now(), self._keys.host_report(name, id)
+                    report = HostReport(self._allocate_group(job, id, now), max(now, job.created))
+                    await self._commit([guard(report_key, None)], [Put(report_key, encode(report))])
                     continue
                 key = stored.key
             else:
-                key = (name, known.value.group, 1, known.value.host)
+                key = (name, existing.value.group, 1, existing.value.host)
             await self._history.write_output(OutputChunk(*key, offset, data))
             self._feed.grew(key)
             # If the host is known by now, the output has to be stored under its name.
-            if key[3] or await self._confirm(self._keys.host_report(name, id), known):
+            if key[3] or await self._confirm(self._keys.host_report(name, id), existing):
                 return key
 
     async def end_of_output(self, name: str, report: HostReport) -> bytes:
-        """Return the bytes in which to look for the cause of a failure; none unless the history has the last one."""
+        """Return the end of a run's output, where the cause of a failure may be. Return nothing if it has not
+        arrived."""
         if not report.output_size:
             return b""
         key = (name, report.group, 1, report.host)
@@ -127,34 +132,31 @@ class ExternalRuns(Writer):
             return b""
         return output.data if output is not None and output.size >= report.output_size else b""
 
-    def _known(self, name: str, id: str) -> Versioned[HostReport] | None:
-        """Return what is known of a run. Raises JobNotFound."""
-        if name not in self._mirror.jobs:
-            raise JobNotFound(name)
+    def _get_report(self, name: str, id: str) -> Versioned[HostReport] | None:
+        """Return the stored report of a run, if there is one. Raises JobNotFoundError."""
+        self._require_job(name)
         return self._mirror.host_reports.get((name, id))
 
     def external(self, name: str) -> Job:
-        """Return a job that runs elsewhere. Raises JobNotFound, RunsHere."""
-        job = self._mirror.jobs.get(name)
-        if job is None:
-            raise JobNotFound(name)
+        """Return an external job. Raises JobNotFoundError or NotExternalError."""
+        job = self._require_job(name)
         if not job.value.external:
             raise RunsHere(name, job.value.executor)
         return job.value
 
     async def placed(self, job: Job, id: str, report: HostReport) -> HostReport:
-        """Return the first report of a run with its group, and the missed fire that it makes up for."""
+        """Complete a run's first report: assign its group, and link the missed fire that the run makes up for."""
         started = report.started or report.finished or report.at
-        missed = await self._missed(job, report.local or started)
+        missed = await self._find_missed_fire(job, report.local or started)
         at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead
-        return msgspec.structs.replace(report, group=self._group(job, id, started), at=at, missed=missed)
+        return msgspec.structs.replace(report, group=self._allocate_group(job, id, started), at=at, missed=missed)
 
-    def _group(self, job: Job, id: str, started: int) -> int:
-        """Return a free group for a run."""
+    def _allocate_group(self, job: Job, id: str, started: TimeNs) -> int:
         return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % GROUP_OFFSET)
 
-    async def _stored(self, name: str, id: str, started: int | None = None) -> Execution | None:
-        """Return the execution of the run `id` if it has left the store. `started` limits when it started."""
+    async def _find_in_history(self, name: str, id: str, started: TimeNs | None = None) -> Execution | None:
+        """Return the execution of the run `id` from the history. With `started`, it must have started near that
+        time."""
         for execution in await self._history.find(id):
             if execution.job == name and (started is None or abs(execution.group - started) <= AROUND):
                 return execution
@@ -167,7 +169,7 @@ class ExternalRuns(Writer):
             self._feed.grew(execution.key)
         return execution.key
 
-    async def _missed(self, job: Job, started: int) -> int:
+    async def _find_missed_fire(self, job: Job, started: TimeNs) -> int:
         """Return the group of the newest fire before this start if it was missed, or 0."""
         state = self._mirror.states.get(job.name)
         if state is None or (missed := state.value.last_missed) is None:
@@ -180,39 +182,42 @@ class ExternalRuns(Writer):
             return 0  # the run belongs to a fire that waits for it
         query = Query(job=job.name, until=latest)
         try:
-            page = await self._history.query(query, limit=_NEWEST)
+            page = await self._history.query(query, limit=_FIRE_SEARCH_EXECUTIONS)
         except HistoryError:
             return 0  # the run is recorded all the same, and the fire stays missed
         newest = next((e for e in page.executions if e.trigger is Trigger.SCHEDULE), None)
-        alone = newest is not None and newest.state is State.MISSED and newest.count == 1
-        return newest.group if newest is not None and alone and newest.reason == Reason.NO_REPORT else 0
+        if newest is None or newest.state is not State.MISSED or newest.reason != Reason.NO_REPORT:
+            return 0
+        return newest.group if newest.count == 1 else 0  # a merged record stands for several fires
 
     async def _copy_output(self, old: Key, new: Key) -> None:
         """Copy output that arrived before the name of the host."""
         await self._history.catch_up()
         offset = 0
-        while (piece := await self._history.output(*old, offset=offset, limit=_PIECE)).data:
+        while (piece := await self._history.output(*old, offset=offset, limit=_COPY_CHUNK_BYTES)).data:
             await self._history.write_output(OutputChunk(*new, piece.start, piece.data))
             offset = piece.start + len(piece.data)
 
 
-def _report(spec: RunSpec, now: int, by: str) -> HostReport:
-    """Return what the host says, with times by the servers' clock. `now` is the time (ns) when it arrived."""
-    ahead = 0 if spec.now is None else spec.now - now
-    if abs(ahead) <= TOLERANCE:  # it may also have been on its way for that long
-        ahead = 0
-    ahead = max(ahead, (spec.started_at or 0) - now, (spec.finished_at or 0) - now)  # nothing lies in the future
-    started = None if spec.started_at is None else max(spec.started_at - ahead, 0)
-    end = None if spec.finished_at is None else max(spec.finished_at - ahead, started or 0)
+def _build_report(spec: RunSpec, now: TimeNs, by: str) -> HostReport:
+    """Convert a host's report, which arrived at `now`, into a record with times by the servers' clock."""
+    clock_skew = 0 if spec.now is None else spec.now - now
+    if abs(clock_skew) <= TOLERANCE:  # a small difference may just be the request's travel time
+        clock_skew = 0
+    clock_skew = max(
+        clock_skew, (spec.started_at or 0) - now, (spec.finished_at or 0) - now
+    )  # nothing lies in the future
+    started = None if spec.started_at is None else max(spec.started_at - clock_skew, 0)
+    end = None if spec.finished_at is None else max(spec.finished_at - clock_skew, started or 0)
     return HostReport(
         group=0,
         at=now,
         host=spec.host,
         started=started,
-        local=(spec.started_at or 0) if ahead else 0,
+        local=(spec.started_at or 0) if clock_skew else 0,
         finished=end,
         exit_code=spec.exit_code,
-        error=_shortened(spec.error),
+        error=_shorten_error(spec.error),
         output_size=spec.output_size,
         usage=spec.usage,
         command=spec.command[:MAX_TEXT],
@@ -220,13 +225,13 @@ def _report(spec: RunSpec, now: int, by: str) -> HostReport:
     )
 
 
-def _shortened(error: str) -> str:
-    """Leave out the middle of a long error. If it is what a program wrote, its end says the most."""
+def _shorten_error(error: str) -> str:
+    """Leave out the middle of a long error. The end is kept, because a program's last output says the most."""
     half = MAX_ERROR // 2
     return error if len(error) <= MAX_ERROR else f"{error[: half - 1]}…{error[-half:]}"
 
 
-# ---- Ping URLs, and what their calls report.
+# ---- Ping URLs: secret URLs that an external job calls to report its start or end.
 
 
 class PingNotFound(JobError):
@@ -237,14 +242,14 @@ class PingNotFound(JobError):
 
 
 class Pings(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], runs: ExternalRuns) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], runs: ExternalRuns) -> None:
         super().__init__(store, mirror, now)
         self._runs = runs
         self._jobs: dict[str, str] = {}
-        """The job of each key."""
-        mirror.subscribe(self._changed, mirror.keys.ping)
+        """The job name for each ping key."""
+        mirror.subscribe(self._on_changes, mirror.keys.ping)
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[Change]) -> None:
         for change in changes:
             if change.old is not None:
                 self._jobs.pop(change.old.key, None)
@@ -252,8 +257,8 @@ class Pings(Writer):
                 self._jobs[change.new.key] = change.name
 
     async def key(self, name: str, *, by: str, renew: bool = False) -> str:
-        """Return the key in a job's ping URL. With `renew`, make a new one, and the old one no longer works. Raises
-        JobNotFound, RunsHere."""
+        """Return the key in a job's ping URL. With `renew`, replace the key. Raises JobNotFoundError or
+        NotExternalError."""
         job = self._runs.external(name)
 
         def make(old: PingKey | None) -> PingKey:
@@ -261,17 +266,18 @@ class Pings(Writer):
                 return old
             return PingKey(secrets.token_hex(16), max(self._now(), job.created), by)
 
-        _, made = await self._update(
+        _, record = await self._update(
             self._keys.ping,
             name,
             make,
             lambda old, _: self._audit(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
         )
-        return made.key
+        return record.key
 
-    async def ping(self, key: str, run: str, make: Callable[[int], Ping], output: bytes) -> None:
-        """Store a ping that came now. `run` tells overlapping runs apart; if it is empty, the ping belongs to the job's
-        newest run, or begins a new one. `output` is the end of what it was sent with. Raises PingNotFound, RunsHere."""
+    async def ping(self, key: str, run: str, make: Callable[[TimeNs], Ping], output: bytes) -> None:
+        """Store the ping that `make(now)` returns. `run` distinguishes overlapping runs. If it is empty, the ping
+        belongs to the job's newest run or begins a new run. `output` is the end of the request's body. Raises
+        PingNotFoundError or NotExternalError."""
         while True:
             name = self._jobs.get(key, "")
             ping_key = self._mirror.pings.get(name)
@@ -282,6 +288,7 @@ class Pings(Writer):
             except JobNotFound:
                 raise PingNotFound from None
             if ping_key.value.since < job.created:
+                # The key belongs to a deleted job with the same name.
                 raise PingNotFound
             ping = make(self._now())
             id = f"ping-{run}" if run else ping_key.value.last
@@ -302,12 +309,12 @@ class Pings(Writer):
                 continue
             if last is None:
                 report = await self._runs.placed(job, id, report)
-            if report.failed:  # its host is only an address, which several machines may share
+            if report.failed:  # a ping's host is only an address, which several machines may share
                 cause = common_cause(output or await self._runs.end_of_output(name, report), node="")
                 report = msgspec.structs.replace(report, cause=cause)
-            place = self._keys.host_report(name, id)
-            guards.append(guard(place, last))
-            if await self._commit(guards, [*operations, Put(place, encode(report))]) is not None:
+            report_key = self._keys.host_report(name, id)
+            guards.append(guard(report_key, last))
+            if await self._commit(guards, [*operations, Put(report_key, encode(report))]) is not None:
                 break
         if output:
             try:

@@ -1,4 +1,5 @@
-"""Writes jobs. Each write also records an edit in the same commit, and the leader acts on these edits."""
+"""Creates, changes and deletes jobs in the store. Each write also records an edit (who, when, and the new definition)
+in the same commit, and the leader acts on these edits. A shadow job is scheduled, but starts nothing."""
 
 from __future__ import annotations
 
@@ -15,6 +16,7 @@ from dkronpy.core.model.records import Deed, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.figures import Figures
 from dkronpy.core.planner.counters import restored
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.cascade import cascade
 from dkronpy.storage.catalog.job_names import ancestors_of, other_name, state_of
 from dkronpy.storage.catalog.keys import encode
@@ -31,18 +33,17 @@ from dkronpy.storage.catalog.writing import (
     guard,
     is_owned,
 )
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put
+from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, list_all
 
 MAX_ANCESTORS = 50
-"""The most ancestors (parents, their parents and so on) of a job. The commit that writes the job guards each of
-them."""
+"""A job's ancestors (parents, their parents and so on) are limited because its commit guards each of them."""
 MAX_DEPENDENTS = 500
-"""The most dependents of a job. The end of its run starts each of them, and the run's record lists them."""
+"""A job's dependent jobs are limited because the end of its run starts them all, and the run's record lists them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """The outcome of a write: the job as it is now, whether it is new, and the group of the requested run."""
+    """The outcome of a write: the job as it is now, whether it is new, and in `group` the id of the requested run."""
 
     job: Versioned[Job]
     created: bool
@@ -50,8 +51,8 @@ class Written:
 
 
 class Jobs(Writer):
-    """With `expect`, the revision of the job that the caller has seen, a write raises EditConflict if the job has
-    changed. Without it, a conflicting write is repeated on the new state."""
+    """Writes jobs. If the caller passes the revision that it has seen as `expect`, a write raises EditConflictError if
+    the job has changed since. Otherwise a conflicting write is repeated on the new state."""
 
     async def put(
         self,
@@ -62,28 +63,28 @@ class Jobs(Writer):
         run: bool = False,
         state: JobState | None = None,
         take: bool = False,
-        since: int | None = None,
+        since: TimeNs | None = None,
         keep_shadow: bool = False,
         check: Callable[[Job | None], object] = lambda _: None,
     ) -> Written:
-        """Create or replace a job. With `run`, also trigger it. `state` has the counters of a backup (restore). A new
-        job also owes its fires after `since` (ns). `check` may raise an error that depends on the job that is replaced.
-        With `keep_shadow`, the job is a shadow if that one is.
+        """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `since`
+        backdates a new job, so that it is due from that time on. `check` gets the replaced job and may raise an error.
+        With `keep_shadow`, the job inherits `shadow` from the replaced job.
 
-        A job that comes from a directory is replaced only by one from there, or with `take`. Raises ParentNotFound,
-        JobError (the parents form a loop), Owned, EditConflict."""
+        A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
+        ParentNotFoundError, JobError (the parents form a loop), OwnedByDirectoryError or EditConflictError."""
 
         def make(old: Job | None) -> Job:
             check(old)
             return kept_shadow(job, old) if keep_shadow else job
 
-        return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, begins=since)
+        return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, backdate=since)
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
     ) -> Written:
-        """Replace an existing job by what `edit` returns for it. It no longer comes from a directory. Raises
-        JobNotFound and what `put` raises."""
+        """Replace an existing job by `edit(job)`, and detach it from the directory that it was loaded from, if any.
+        Raises JobNotFoundError and what `put` raises."""
 
         def make(old: Job | None) -> Job:
             if old is None:
@@ -102,7 +103,7 @@ class Jobs(Writer):
         run: bool = False,
         state: JobState | None = None,
         take: bool = False,
-        begins: int | None = None,
+        backdate: TimeNs | None = None,
     ) -> Written:
         keys = self._keys
         while True:
@@ -111,34 +112,35 @@ class Jobs(Writer):
             old = None if current is None else current.value
             now = self._now()
             job = make(old)
-            if old is not None and is_owned(old, job.source, take):
-                raise Owned.job(old)
-            if old is not None:
-                self._check_edit(old, job)
             guards = [guard(keys.job(name), current)]
             if old is not None:
-                before = old.since
+                if is_owned(old, job.source, take):
+                    raise Owned.job(old)
+                self._check_edit(old, job)
+                previous_edit = old.since
             elif name in self._mirror.states or self._mirror.deleted >= now:
-                before = await self._deleted_at(name)
+                previous_edit = await self._deleted_at(name)
             else:  # A deleted job has a state as long as it has edits, so this name has no edits.
                 guards.append(Guard(keys.state(name), 0))
-                before = 0
-            since = max(now, before + 1) if before or begins is None else min(now, begins)
+                previous_edit = 0
+            # Edits are ordered by their time, so this edit must follow the previous edit even if a clock was ahead.
+            since = max(now, previous_edit + 1) if previous_edit or backdate is None else min(now, backdate)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
             guards += self._check_parents(job)
             operations: list[Operation] = []
-            stateless = old is None and name not in self._mirror.states
-            counts = None if state is None or stateless else self._missing_counts(old, name, state)
+            has_no_state = old is None and name not in self._mirror.states
+            counts = None if state is None or has_no_state else self._missing_counts(old, name, state)
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
                 operations += [
                     *self._put_revisions([job], by, counts),
-                    self._written(by, old, job, restored=state is not None),
+                    self._audit_write(by, old, job, restored=state is not None),
                 ]
                 if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
+                    # This makes a concurrent deletion of a new parent conflict.
                     operations.append(Put(keys.lineage, f"{since} {name}".encode()))
-                if state is not None and stateless:
-                    # Figures in the history belong to an earlier job.
+                if state is not None and has_no_state:
+                    # Restart the statistics, because any statistics in the history belong to an earlier job.
                     state = msgspec.structs.replace(state, figures=Figures(origin=since))
                     operations.append(Put(keys.state(name), encode(state)))
             group = None
@@ -168,8 +170,7 @@ class Jobs(Writer):
         for hooks in self._hooks:
             hooks.check_edit(self._mirror, old, new)
 
-    def _written(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
-        """Return the audit entry for writing a job."""
+    def _audit_write(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         if restored or old is None:
             action, detail = Action.RESTORED if restored else Action.CREATED, ""
         elif (fields := changed_fields(old, new)) == ("disabled",):
@@ -179,7 +180,7 @@ class Jobs(Writer):
         return self._audit(by, action, ObjectKind.JOB, new.name, detail=detail, version=new.since)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
-        """Return the counters of a backup if the leader has to add them to the job's state; None if it has them."""
+        """Return a backup's counters if the leader must add them to the job's state, or None if the state has them."""
         state = JobState() if old is None else state_of(self._mirror, name)
         return None if restored(state, backup) == state else backup
 
@@ -193,31 +194,30 @@ class Jobs(Writer):
         take: bool = False,
         sees: Callable[[str], bool] = lambda _: True,
     ) -> Versioned[Job]:
-        """Delete a job with the records that depend on it. Its runs in flight continue, and its history is deleted
-        once they have ended.
+        """Delete a job with the records that depend on it. Its runs in flight continue, and its history is deleted once
+        they have ended.
 
-        A job that comes from a directory is deleted only with that directory as `source`, or with `take`. Raises
-        JobNotFound, HasDependents (which only names the jobs that the author `sees`), Owned, EditConflict."""
+        A job that was loaded from a directory can only be deleted with that directory as `source`, or with `take`.
+        Raises JobNotFoundError, OwnedByDirectoryError, EditConflictError or HasDependentsError, which only names the
+        jobs that `can_see` accepts."""
         keys = self._keys
         while True:
-            lineage = await self._lineage()
-            current = self._mirror.jobs.get(name)
-            if current is None:
-                raise JobNotFound(name)
+            dependency_guard = await self._lineage()
+            current = self._require_job(name)
             _check_expected(current, expect)
             if is_owned(current.value, source, take):
                 raise Owned.job(current.value)
             self._check_edit(current.value, None)
             if dependents := self._mirror.dependents.get(name):
-                seen = ", ".join(sorted(filter(sees, dependents)))
+                visible = ", ".join(sorted(filter(sees, dependents)))
                 hidden = "" if all(map(sees, dependents)) else "jobs that your roles don't show"
-                others = " and ".join(filter(None, (seen, hidden)))
+                others = " and ".join(filter(None, (visible, hidden)))
                 raise HasDependents(
                     "dependent_jobs",
                     f"job {name!r} is the parent of {others}: delete those first, or remove it from their parents",
                 )
             since = max(self._now(), current.value.since + 1)
-            guards = [guard(keys.job(name), current), lineage]
+            guards = [guard(keys.job(name), current), dependency_guard]
             operations = [
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
@@ -226,27 +226,21 @@ class Jobs(Writer):
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
-            dependent = cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
-            if await self._commit_deletion(guards, operations, dependent, by) is not None:
+            consequences = cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
+            if await self._commit_deletion(guards, operations, consequences, by) is not None:
                 return current
 
     async def edits(self, name: str) -> list[Edit]:
         """Return every change of a job's definition, oldest first."""
-        edits: list[Edit] = []
-        after = ""
-        while True:
-            page = await self._store.list(self._keys.edit.prefix(name), after=after)
-            edits.extend(self._keys.edit.decode(entry.value) for entry in page.entries)
-            if not page.more:
-                return edits
-            after = page.entries[-1].key
+        entries = await list_all(self._store, self._keys.edit.prefix(name))
+        return [self._keys.edit.decode(entry.value) for entry in entries]
 
     async def author(self, job: Job) -> str:
-        """Return who wrote this definition of a job; "" if that is no longer known."""
+        """Return who wrote this definition of a job, or "" if that is no longer known."""
         entry = await self._store.get(self._keys.edit(job.name, job.since))
         return "" if entry is None else self._keys.edit.decode(entry.value).by
 
-    async def _deleted_at(self, name: str) -> int:
+    async def _deleted_at(self, name: str) -> TimeNs:
         """Return the time of a deleted job's newest edit, its deletion. If a clock was ahead, that may lie in the
         future."""
         edits = await self.edits(name)
@@ -259,12 +253,12 @@ class Jobs(Writer):
         for error in parent_errors(self._mirror, job):
             raise error
         jobs = self._mirror.jobs
-        return [guard(self._keys.job(above.name), jobs[above.name]) for above in ancestors_of(self._mirror, job)]
+        return [guard(self._keys.job(other.name), jobs[other.name]) for other in ancestors_of(self._mirror, job)]
 
 
 def kept_shadow(job: Job, old: Job | None) -> Job:
-    """Return a job whose author has not said whether it is a shadow. It stays what it is, so that nothing starts by
-    accident."""
+    """Return `job` with the `shadow` flag of the job that it replaces. This is for requests that don't mention the
+    flag, so that a shadow job doesn't start running by accident."""
     shadow = old is not None and old.shadow
     return job if job.shadow == shadow else msgspec.structs.replace(job, shadow=shadow)
 
@@ -272,18 +266,18 @@ def kept_shadow(job: Job, old: Job | None) -> Job:
 def parent_errors(
     mirror: Mirror, job: Job, sees: Callable[[str, str], bool] = lambda _job, _parent: True
 ) -> Iterator[JobError]:
-    """Yield what is wrong with the job's parents: they don't exist, form a loop, or are too many. `sees` tells
-    whether the author may know that a job has a parent; others look as if they didn't exist."""
+    """Yield what is wrong with the job's parents: they don't exist, form a loop, or are too many. A parent for which
+    `can_see(job, parent)` is false is hidden from the user, and is reported as missing."""
     field = "parent_job" if job.parent_job else "depends_on"
     for index, parent in enumerate(job.parents):
-        place = field if job.parent_job else f"{field}.parents.{index}.job"
+        field_path = field if job.parent_job else f"{field}.parents.{index}.job"
         if parent != job.name and not (parent in mirror.jobs and sees(job.name, parent)):
             renamed = other_name(mirror, parent, functools.partial(sees, job.name))
-            yield ParentNotFound(place, renamed or f"the parent {parent!r} does not exist: create it first")
+            yield ParentNotFound(field_path, renamed or f"the parent {parent!r} does not exist: create it first")
             continue
         siblings = mirror.dependents.get(parent, ())
         if len(siblings) >= MAX_DEPENDENTS and job.name not in siblings:
-            yield JobError(place, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more")
+            yield JobError(field_path, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more")
     try:
         if len(ancestors_of(mirror, job)) > MAX_ANCESTORS:
             yield JobError(

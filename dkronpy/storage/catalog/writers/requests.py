@@ -1,4 +1,7 @@
-"""Requests to the leader, which are stored until it has carried them out."""
+"""Writes requests to the leader, which stay in the store until the leader has carried them out.
+
+A trigger is a request to run a job, and `group` is the id of that run. A fire is a time at which a job's schedule is
+due. A backfill is a request to run past fires."""
 
 from __future__ import annotations
 
@@ -20,50 +23,49 @@ from dkronpy.core.model.runs.execution import Execution, Trigger, execution_id
 from dkronpy.core.planner.triggers import requests
 from dkronpy.core.values.differences import FieldValues, concealed
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
-from dkronpy.storage.catalog.writing import JobError, JobNotFound, Writer, check_startable, guard
+from dkronpy.storage.catalog.writing import JobError, Writer, check_startable, guard
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
 # ---- Running a job, ending an execution, deleting a job's history.
 
-GROUP_OFFSET = 1_000_000
-"""A trigger for a later time gets a group up to this many ns after that time. This keeps it apart from a scheduled fire
-at the same time and from cancelled triggers."""
+GROUP_OFFSET = MILLISECOND
+"""A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
+the same time and from cancelled triggers."""
 
 
 class Requests(Writer):
     async def trigger(
         self,
         name: str,
-        make: Callable[[Job, int], TriggerRecord],
+        make: Callable[[Job, TimeNs], TriggerRecord],
         *,
         guards: Sequence[Guard] = (),
         beside: Sequence[Operation] = (),
         source: str = "",
     ) -> int | None:
-        """Request a run, and return its group. `make` returns the trigger for the job and the time (ns).
+        """Request a run, and return its group. `make(job, now)` returns the trigger.
 
-        The operations in `beside` are part of the same commit, which needs the `guards` to hold. If guards are given
-        and the commit conflicts, return None. The act's detail begins with `source`. Raises JobNotFound, CannotStart
-        and what `make` raises."""
+        `guards` and `extra_operations` are added to the commit. If there are such guards and the commit conflicts,
+        return None instead of retrying. The audit event's detail begins with `source`. Raises JobNotFoundError,
+        CannotStartError and what `make` raises."""
         while True:
-            job = self._mirror.jobs.get(name)
-            if job is None:
-                raise JobNotFound(name)
+            job = self._require_job(name)
             check_startable(job.value)
             now = self._now()
-            record = _dated_after_job(make(job.value, now), job.value)
+            record = _date_after_job(make(job.value, now), job.value)
             group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
             key = self._keys.trigger(name, group)
             all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
-            operations = [Put(key, encode(record)), *beside, self._ran(name, group, record, source)]
+            operations = [Put(key, encode(record)), *beside, self._audit_trigger(name, group, record, source)]
             if await self._commit(all_guards, operations, Deed(name, str(group))) is not None:
                 return group
             if guards:
                 return None
 
-    def _ran(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
+    def _audit_trigger(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {rfc3339(record.at)}" if record.planned else ""
         detail = ": ".join(filter(None, (source, planned, record.description)))
         action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
@@ -77,17 +79,18 @@ class Requests(Writer):
 
     async def cancel(self, name: str, group: int, *, by: str) -> None:
         """Request the cancellation of a trigger whose run has not started yet."""
+        # Attempt 0 without a node stands for the trigger, which has no execution yet.
         await self.kill((name, group, 0, ""), by=by)
 
     async def count(self, name: str, executions: Iterable[Execution]) -> None:
-        """Request that imported runs are counted in the job's figures. Returns once a leader has done so. Raises
-        JobNotFound."""
+        """Have the leader count imported runs in the job's statistics, and wait until it has. Raises
+        JobNotFoundError."""
         kind = self._keys.imported
         for request in requests(executions):
             while True:
+                # A job has only one key for such requests, so the previous request must be finished first.
                 await self._mirror.without(kind, name)
-                if (job := self._mirror.jobs.get(name)) is None:
-                    raise JobNotFound(name)
+                job = self._require_job(name)
                 guards = [guard(self._keys.job(name), job), Guard(kind(name), 0)]
                 if await self._commit(guards, [Put(kind(name), encode(request))]) is not None:
                     break
@@ -105,9 +108,8 @@ class Requests(Writer):
         )
 
     async def clear(self, name: str, *, by: str) -> None:
-        """Request that a job's history is deleted and its counters reset. Raises JobNotFound."""
-        if name not in self._mirror.jobs:
-            raise JobNotFound(name)
+        """Request that a job's history is deleted and its counters reset. Raises JobNotFoundError."""
+        self._require_job(name)
         await self._update(
             self._keys.clear,
             name,
@@ -116,7 +118,7 @@ class Requests(Writer):
         )
 
 
-def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
+def _date_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
     """Return the trigger, dated no earlier than its job: the clock of the server that wrote the job may be ahead."""
     if record.asked >= job.since:
         return record
@@ -129,29 +131,30 @@ def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
 
 class Backfills(Writer):
     async def put(
-        self, wanted: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None, left_out: Mapping[str, int]
+        self, backfill: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None, left_out: Mapping[str, int]
     ) -> bool:
-        """Start a backfill of a job. It replaces the record of the last one, which has ended. If the job or that record
-        has changed meanwhile, write nothing and return False. `left_out` counts the other fires of its range."""
+        """Start a backfill, replacing the record `old` of the job's previous backfill. If the job or that record has
+        changed meanwhile, write nothing and return False. `left_out` counts the fires in the range that are not run."""
         name = job.value.name
         key = self._keys.backfill(name)
-        audit = self._audit(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
+        audit = self._audit(
+            backfill.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(backfill.fires)} fires"
+        )
         guards = [guard(self._keys.job(name), job), guard(key, old)]
-        deed = Deed(name, str(wanted.since), left_out=dict(left_out))
-        return await self._commit(guards, [Put(key, encode(wanted)), audit], deed) is not None
+        effect = Deed(name, str(backfill.since), left_out=dict(left_out))
+        return await self._commit(guards, [Put(key, encode(backfill)), audit], effect) is not None
 
     async def cancel(self, name: str, *, by: str) -> Backfill | None:
-        """Cancel a job's backfill, so that it starts no more fires, and return it; None if there is none. Cancelling it
-        again changes nothing."""
+        """Cancel a job's backfill, so that it starts no more fires, and return it, or None if there is none. Cancelling
+        it again changes nothing."""
+
+        def make(old: Backfill | None) -> Backfill | None:
+            if old is None or old.cancelled:
+                return old
+            return msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
+
         _, backfill = await self._update(
-            self._keys.backfill,
-            name,
-            lambda old: (
-                old
-                if old is None or old.cancelled
-                else msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
-            ),
-            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.BACKFILL, name),
+            self._keys.backfill, name, make, lambda _, __: self._audit(by, Action.ENDED, ObjectKind.BACKFILL, name)
         )
         return backfill
 
@@ -159,9 +162,9 @@ class Backfills(Writer):
 # ---- Signed links, with which a job can be run without an account.
 
 MAX_LINKS: Final = 100
-"""The most links of a job that have not expired."""
-_SWEPT: Final = 20
-"""Expired links of the job that are deleted when a new one is made."""
+"""Expired links don't count towards this limit."""
+_MAX_PRUNED_LINKS: Final = 20
+"""Creating a link also deletes up to this many expired links of the job."""
 
 
 class LinkNotFound(JobError):
@@ -172,20 +175,20 @@ class LinkNotFound(JobError):
 
 
 class LinkExpired(JobError):
-    """The link has expired, has been used, or has ended with its owner."""
+    """The link has expired, was for a single use, or its owner has lost access."""
 
 
 Lapse = Callable[[str, Link], str]
-"""Says why a link of a job does not work for lack of its owner; empty if it does."""
+"""A function of a job name and a link that returns why the link's owner has lost access, or an empty string."""
 
 
 class Links(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], requests: Requests) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], requests: Requests) -> None:
         super().__init__(store, mirror, now)
         self._requests = requests
 
     def of(self, job: str) -> dict[str, Versioned[Link]]:
-        """Return the job's links by id, without those of an earlier job of the same name."""
+        """Return the job's links by id, leaving out links of a deleted job with the same name."""
         links = self._mirror.links.get(job, {})
         return {id: link for id, link in links.items() if self._is_current(job, link.value)}
 
@@ -198,15 +201,15 @@ class Links(Writer):
     ) -> tuple[str, Link]:
         """Make a link. Return its id and its record. Its environment may only name the `usable` secrets.
 
-        Raises JobNotFound, SpecError for wrong parameters, JobError if the job has too many links."""
+        Raises JobNotFoundError, SpecError for wrong parameters, JobError if the job has too many links."""
         while True:
-            current = self._mirror.jobs.get(job)
-            if current is None:
-                raise JobNotFound(job)
+            current = self._require_job(job)
             env = given_with(usable, current.value.parameters, spec)
             await self.secret()
             now = max(self._now(), current.value.since)
-            old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][:_SWEPT]
+            old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][
+                :_MAX_PRUNED_LINKS
+            ]
             if len(self.of(job)) - len(old) >= MAX_LINKS:
                 raise JobError("", f"the job has {MAX_LINKS} links already: revoke some")
             id = secrets.token_hex(8)
@@ -223,13 +226,13 @@ class Links(Writer):
                 return id, link
 
     def token(self, job: str, id: str, link: Link) -> str:
-        """Return the secret part of a link's path. Only who has created the link may learn it."""
+        """Return the secret part of a link's path. Only the link's creator may learn it."""
         secret = self._mirror.link_secret
         assert secret is not None, "the first link has created the secret"
         return f"{id}.{signature(secret.value, job, id, link)}"
 
     async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
-        """Delete a link and return it as it was; None if there is none."""
+        """Delete a link and return it as it was, or None if there is none."""
 
         def audit(old: Link | None, _: Link | None) -> Put:
             assert old is not None, "only a change is audited"
@@ -242,7 +245,7 @@ class Links(Writer):
         return old if new is None else None
 
     async def take(self, job: str, id: str, *, by: str, owner: LinkOwner | None) -> Link | None:
-        """Give a link another owner, and return it; None if there is none. Its URL stays the same."""
+        """Give a link another owner, and return it, or None if there is none. Its URL stays the same."""
 
         def make(old: Link | None) -> Link | None:
             if old is None or not self._is_current(job, old):
@@ -257,7 +260,8 @@ class Links(Writer):
         return link if link is not None and self._is_current(job, link) else None
 
     async def settle(self, job: str, id: str, seen: Link, owner: LinkOwner, lapse: str) -> None:
-        """Store whose a link is and why it has lapsed, unless it has changed hands since it was `seen`."""
+        """Store a link's owner, and in `lapse` why the owner has lost access. Do nothing if the link has been
+        transferred since it was read as `seen`."""
 
         def make(old: Link | None) -> Link | None:
             if old is None or (old.by, old.owner) != (seen.by, seen.owner):
@@ -267,23 +271,23 @@ class Links(Writer):
         if make(seen) != seen:
             await self._update(self._keys.link, (job, id), make)
 
-    def check(self, job: str, token: str, lapse: Lapse) -> Link:
-        """Return the link that a token belongs to. Raises LinkNotFound, and LinkExpired if it can't be used any
-        more."""
-        return self._checked(job, token, lapse)[1].value
+    def check(self, job: str, token: str, check_owner: Lapse) -> Link:
+        """Return the link that a token belongs to. Raises LinkNotFoundError, and LinkExpiredError if it can't be used
+        any more."""
+        return self._validate_token(job, token, check_owner)[1].value
 
-    async def use(self, job: str, token: str, lapse: Lapse) -> int:
+    async def use(self, job: str, token: str, check_owner: Lapse) -> int:
         """Run the link's job and return the group. The commit that requests the run also counts the use, so a
         single-use link starts only one run, even if several servers get it at once.
 
-        Raises LinkNotFound, LinkExpired, and what `Requests.trigger` raises."""
+        Raises LinkNotFoundError, LinkExpiredError, and what `LeaderRequestWriter.trigger` raises."""
         while True:
-            id, stored = self._checked(job, token, lapse)
+            id, stored = self._validate_token(job, token, check_owner)
             link, key = stored.value, self._keys.link(job, id)
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
             group = await self._requests.trigger(
                 job,
-                functools.partial(_trigger, id, link),
+                functools.partial(_build_trigger, id, link),
                 guards=[guard(key, stored)],
                 beside=[Put(key, encode(used))],
                 source=f"made by {link.maker}" + (f", taken over by {link.by}" if link.by != link.maker else ""),
@@ -291,14 +295,14 @@ class Links(Writer):
             if group is not None:
                 return group
 
-    def _checked(self, job: str, token: str, lapse: Lapse) -> tuple[str, Versioned[Link]]:
+    def _validate_token(self, job: str, token: str, check_owner: Lapse) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
         link, secret = self.of(job).get(id), self._mirror.link_secret
         if link is None or secret is None or not is_signed(secret.value, job, id, link.value, signed):
             raise LinkNotFound
         if (fault := link.value.fault(self._now())) is not None:
             raise LinkExpired("", fault)
-        if lapse(job, link.value):  # users of a link don't learn who its owner is
+        if check_owner(job, link.value):  # users of a link don't learn who its owner is
             raise LinkExpired("", "the link has ended with its owner's access: ask an administrator to take it over")
         return id, link
 
@@ -311,12 +315,12 @@ class Links(Writer):
 
 
 def _link_values(id: str, link: Link) -> FieldValues:
-    """Return what acts keep of a link."""
+    """Return the values of a link that audit events keep."""
     expires = rfc3339(link.expires)
     return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": concealed(link.env)}
 
 
-def _trigger(id: str, link: Link, job: Job, now: int) -> TriggerRecord:
+def _build_trigger(id: str, link: Link, job: Job, now: TimeNs) -> TriggerRecord:
     """Return the trigger for one use of a link."""
     env = given(job.parameters, {}, link.env)
     return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)

@@ -1,4 +1,4 @@
-"""Secrets in the store."""
+"""Encrypts secrets for the store, and writes the secrets of jobs. A record's field `sealed` holds the ciphertext."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import base64
 import functools
 import os
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final, Protocol, TypeVar, cast
 
 import msgspec
@@ -18,6 +19,7 @@ from dkronpy.core.model.auth.activity import ObjectKind
 from dkronpy.core.model.auth.credentials import SecretRecord, no_secret
 from dkronpy.core.values.differences import Concealed, FieldValues
 from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords, WriteHooks
@@ -25,64 +27,64 @@ from dkronpy.storage.store.contract import Store
 
 # ---- Encryption, with keys that only the servers have.
 
-_NONCE = 12
+_NONCE_BYTES = 12
 
 
 class NoKey(Exception):
-    """The servers have no key, or none of their keys opens a secret."""
+    """The servers have no key, or none of their keys can decrypt a secret."""
 
 
 class Sealing:
-    """Seals with the first of `keys`, which all servers have. Opens with any of them or of `old_keys`, which only this
-    server has. `name` says whose secret it is: it can't be opened under another name."""
+    """Encrypts with the primary key, the first of `keys`, which all servers have. Decrypts with any of `keys` or of
+    `old_keys`, which only this server has. Both raise NoKeyError if there is no suitable key.
+
+    `name` is authenticated with the secret, so a ciphertext can't be decrypted under another name."""
 
     def __init__(self, keys: Callable[[], Sequence[bytes]], old_keys: Callable[[], Sequence[bytes]] = tuple) -> None:
         self._keys = keys
         self._old_keys = old_keys
 
     def seal(self, name: str, secret: bytes) -> str:
-        """Raises NoKey."""
         keys = self._keys()
         if not keys:
             raise NoKey
-        nonce = os.urandom(_NONCE)
-        return base64.b64encode(nonce + _cipher(keys[0]).encrypt(nonce, secret, name.encode())).decode()
+        nonce = os.urandom(_NONCE_BYTES)
+        return base64.b64encode(nonce + _derive_cipher(keys[0]).encrypt(nonce, secret, name.encode())).decode()
 
-    def open(self, name: str, sealed: str) -> bytes:
-        """Raises NoKey."""
-        return self._open(name, sealed, (*self._keys(), *self._old_keys()))
+    def open(self, name: str, ciphertext: str) -> bytes:
+        return self._decrypt_with(name, ciphertext, (*self._keys(), *self._old_keys()))
 
-    def is_current(self, name: str, sealed: str) -> bool:
-        """Whether the first key opens the secret."""
-        return self._opens(name, sealed, self._keys()[:1])
+    def is_current(self, name: str, ciphertext: str) -> bool:
+        """Return whether the secret is encrypted with the primary key."""
+        return self._can_decrypt(name, ciphertext, self._keys()[:1])
 
-    def is_readable(self, name: str, sealed: str) -> bool:
-        """Whether any key opens the secret."""
-        return self._opens(name, sealed, (*self._keys(), *self._old_keys()))
+    def is_readable(self, name: str, ciphertext: str) -> bool:
+        """Return whether any key can decrypt the secret."""
+        return self._can_decrypt(name, ciphertext, (*self._keys(), *self._old_keys()))
 
-    def is_private(self, name: str, sealed: str) -> bool:
-        """Whether this server can open the secret, but others can't."""
-        return self._opens(name, sealed, self._old_keys()) and not self._opens(name, sealed, self._keys())
+    def is_private(self, name: str, ciphertext: str) -> bool:
+        """Return whether this server can decrypt the secret, but other servers can't."""
+        return self._can_decrypt(name, ciphertext, self._old_keys()) and not self._can_decrypt(
+            name, ciphertext, self._keys()
+        )
 
-    def _opens(self, name: str, sealed: str, keys: Sequence[bytes]) -> bool:
+    def _can_decrypt(self, name: str, ciphertext: str, keys: Sequence[bytes]) -> bool:
         try:
-            self._open(name, sealed, keys)
+            self._decrypt_with(name, ciphertext, keys)
         except NoKey:
             return False
         return True
 
-    def _open(self, name: str, sealed: str, keys: Sequence[bytes]) -> bytes:
-        data = base64.b64decode(sealed)
+    def _decrypt_with(self, name: str, ciphertext: str, keys: Sequence[bytes]) -> bytes:
+        data = base64.b64decode(ciphertext)
         for key in keys:
-            try:
-                return _cipher(key).decrypt(data[:_NONCE], data[_NONCE:], name.encode())
-            except InvalidTag:
-                continue
+            with suppress(InvalidTag):
+                return _derive_cipher(key).decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], name.encode())
         raise NoKey
 
 
 @functools.lru_cache(maxsize=16)
-def _cipher(key: bytes) -> AESGCM:
+def _derive_cipher(key: bytes) -> AESGCM:
     return AESGCM(HKDF(SHA256(), 32, salt=None, info=b"dkronpy secrets in the store").derive(key))
 
 
@@ -113,24 +115,22 @@ class Unusable(Exception):
 
 
 class SealedRecords(NamedRecords[_Record]):
-    """The servers can read the secrets, users can't."""
+    """Writes records with secrets that the servers can read, but users can't."""
 
     owner = "{}"
-    """Whose secrets those of a name are, see `Sealing`."""
+    """The format that turns a record's name into the name with which its secret is encrypted (see `SecretCipher`)."""
 
     def __init__(
-        self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing, hooks: Sequence[WriteHooks] = ()
+        self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], cipher: Sealing, hooks: Sequence[WriteHooks] = ()
     ) -> None:
         super().__init__(store, mirror, now, hooks)
-        self._sealing = sealing
+        self._sealing = cipher
 
     def _seal(self, name: str, secret: bytes) -> str:
-        """Raises NoKey."""
         return self._sealing.seal(self.owner.format(name), secret)
 
-    def _open(self, name: str, sealed: str) -> bytes:
-        """Raises NoKey."""
-        return self._sealing.open(self.owner.format(name), sealed)
+    def _open(self, name: str, ciphertext: str) -> bytes:
+        return self._sealing.open(self.owner.format(name), ciphertext)
 
     def _is_private(self, name: str, record: _Record) -> bool:
         return bool(record.sealed) and self._sealing.is_private(self.owner.format(name), record.sealed)
@@ -145,10 +145,10 @@ class SealedRecords(NamedRecords[_Record]):
         ]
 
     async def seal_again(self, *, only_private: bool = False) -> None:
-        """Encrypt all secrets with the primary key, so that older keys can be removed, or only those that no other
-        server can read."""
+        """Encrypt all secrets with the primary key, so that older keys can be removed. With `only_private`, do that
+        only for secrets that no other server can read."""
 
-        def again(name: str, old: _Record | None) -> _Record | None:
+        def with_primary_key(name: str, old: _Record | None) -> _Record | None:
             if old is None or not old.sealed or self._sealing.is_current(self.owner.format(name), old.sealed):
                 return old
             if only_private and not self._is_private(name, old):
@@ -159,11 +159,12 @@ class SealedRecords(NamedRecords[_Record]):
                 return old
 
         for name, record in tuple(self._mirror.table(self._kind).items()):
-            if again(name, record.value) is not record.value:
-                await self._update(self._kind, name, functools.partial(again, name))
+            # This check avoids `_update`, which would read the store even for a record that doesn't change.
+            if with_primary_key(name, record.value) is not record.value:
+                await self._update(self._kind, name, functools.partial(with_primary_key, name))
 
 
-# ---- Secrets of jobs. They can be written, but only runs get them.
+# ---- Secrets of jobs. Users can write them, but only runs receive their values.
 
 
 class JobSecrets(SealedRecords[SecretRecord]):
@@ -181,7 +182,7 @@ class JobSecrets(SealedRecords[SecretRecord]):
         return ("value",) if old.sealed != new.sealed else ()
 
     def opened(self, name: str) -> str:
-        """Return the value of a secret. Raises Unusable."""
+        """Return the value of a secret. Raises UnusableRecordError."""
         record = self._get(name)
         if record is None:
             raise Unusable(no_secret(name))
@@ -192,7 +193,7 @@ class JobSecrets(SealedRecords[SecretRecord]):
             raise Unusable(f"this server does not have the key that encrypts secret {name!r}: {fix}") from None
 
     def faults(self) -> list[str]:
-        """Return a message for each secret that this server can't read, or no other one."""
+        """Return a message for each secret that this server can't read, or that only this server can read."""
         faults = self.unshared()
         for name in sorted(self._mirror.secrets):
             try:
@@ -208,16 +209,17 @@ class JobSecrets(SealedRecords[SecretRecord]):
     async def put(
         self, name: str, value: str | None, description: str | None, *, by: str, create: bool = False
     ) -> tuple[SecretRecord | None, SecretRecord]:
-        """Create or change a secret, and return what it was and is. None keeps what is stored. Raises SpecError, and
-        with `create` EditConflict if it exists."""
+        """Create or change a secret, and return the old and the new record. None keeps the stored value or description.
+        Raises SpecError. With `create`, raises EditConflictError if the secret exists."""
 
         def make(old: SecretRecord | None) -> SecretRecord:
             if create and old is not None:
                 raise EditConflict("name", f"secret {name!r} already exists")
             if value is None and old is None:
                 raise SpecError([("value", "is missing: a new secret needs one")])
-            text = description if description is not None else old.description if old else ""
-            if old is not None and (value is None or self._holds(name, old, value)):
+            old_description = old.description if old else ""
+            text = old_description if description is None else description
+            if old is not None and (value is None or self._has_value(name, old, value)):
                 return old if text == old.description else SecretRecord(old.sealed, text, self._now(), by)
             try:
                 return SecretRecord(self._seal(name, (value or "").encode()), text, self._now(), by)
@@ -226,15 +228,15 @@ class JobSecrets(SealedRecords[SecretRecord]):
 
         return await self._put(name, make, by=by)
 
-    def _holds(self, name: str, record: SecretRecord, value: str) -> bool:
+    def _has_value(self, name: str, record: SecretRecord, value: str) -> bool:
         try:
             return self._open(name, record.sealed).decode() == value
         except NoKey:
             return False
 
     async def delete(self, name: str, *, by: str, sees: Callable[[str], bool]) -> SecretRecord | None:
-        """Delete a secret and return it as it was; None if there is none. Raises HasDependents if jobs use it, and
-        names those that the caller `sees`."""
+        """Delete a secret and return its record, or None if there is none. If jobs use the secret, raise
+        HasDependentsError, which only names the jobs that `can_see` accepts."""
 
         def check(_: SecretRecord | None) -> None:
             if users := self.users().get(name):

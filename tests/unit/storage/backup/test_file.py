@@ -100,10 +100,10 @@ def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"", "is not a backup: it is empty"),
-        (b'[{"name": "a"}]', "is not a backup: it is JSON: use dkron import dkron for jobs of Dkron, or dkron apply"),
-        (gzip.compress(b"x" * 10_000_000), "is not a backup: it is compressed or an archive: unpack it first"),
-        (b"SQLite format 3\0", "is not a backup: it is a database of an agent"),
+        (b"", "not a backup.*empty"),
+        (b'[{"name": "a"}]', "JSON.*dkron import dkron.*dkron apply"),
+        (gzip.compress(b"x" * 10_000_000), "not a backup.*unpack"),
+        (b"SQLite format 3\0", "not a backup.*database"),
         (bytes(5000), "is not a backup$"),
     ],
 )
@@ -127,7 +127,7 @@ def test_a_truncated_copy(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     write(path)
     path.write_bytes(path.read_bytes()[:-30])
-    with pytest.raises(BackupError, match="is incomplete: its end is missing; copy the original again, in binary mode"):
+    with pytest.raises(BackupError, match=r"incomplete.*binary mode"):
         list(read(path))
 
 

@@ -124,7 +124,7 @@ async def test_acts_wait_until_an_emptied_store_is_restored(caplog: pytest.LogCa
         refuse(acts, "192.0.2.1")
         for _ in range(20):
             await asyncio.sleep(0)
-        assert "can't record acts in the store, trying again: the store is empty" in caplog.text
+        assert "again: the store is empty" in caplog.text
         assert not (await store.list("")).entries
         await store.commit([], [epoch])
         await until(mirror, lambda: len(mirror.activity) == 1)

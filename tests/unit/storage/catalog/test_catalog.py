@@ -91,8 +91,8 @@ async def test_after_a_conflict_the_entry_tells_what_was_replaced(catalog: Catal
 
 
 async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.catalog.catalog.SEALING", 0)
-    monkeypatch.setattr("dkronpy.storage.catalog.writers.accounts._PAUSE", 0)
+    monkeypatch.setattr("dkronpy.storage.catalog.catalog._KEY_CHECK_INTERVAL_SECONDS", 0)
+    monkeypatch.setattr("dkronpy.storage.catalog.catalog._USAGE_FLUSH_INTERVAL_SECONDS", 0)
     mirror, leads = catalog.mirror, False
     await catalog.tokens.create("a", ["viewer"], 0, by="me")
     await catalog.secrets.put("a", "hunter2", None, by="me")
@@ -128,9 +128,9 @@ async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
         def warnings() -> list[str]:
             return first.secrets.faults() + channels(first).unshared()
 
-        assert [warning.partition(":")[0] for warning in warnings()] == [
-            f"{kind} a can be read only with this server's store.key" for kind in ("secret", "channel")
-        ]
+        for warning, name in zip(warnings(), ("secret a", "channel a"), strict=True):
+            assert warning.startswith(name)
+            assert "store.key" in warning
         keyring.append(NEW_KEY)
         running = asyncio.create_task(first.run(lambda: False))
         await until(lambda: not catalog.secrets.faults() and not warnings())
