@@ -158,12 +158,9 @@ class _ConsulTransaction:
         put_guards: dict[str, int] = {}
         """The index of the guard of each key that is also put. Guard and put become one compare-and-set operation."""
         puts = {operation.key for operation in operations if isinstance(operation, Put)}
-        for guard_index, guard in enumerate(guards):
-            if (
-                guard.key not in puts
-                or guards[put_guards.setdefault(guard.key, guard_index)].revision != guard.revision
-            ):
-                self._guards[len(self._ops)] = guard_index
+        for position, guard in enumerate(guards):
+            if guard.key not in puts or guards[put_guards.setdefault(guard.key, position)].revision != guard.revision:
+                self._guards[len(self._ops)] = position
                 self._ops.append(_revision_check(guard.key, guard.revision))
         for operation in operations:
             key = operation.key
@@ -209,11 +206,9 @@ class _ConsulTransaction:
 
 def _revision_check(key: str, revision: int) -> Op:
     """Return the operation that fails the commit unless the key has this revision."""
-    return (
-        Op("check-index", _DATA_PREFIX + key, index=revision)
-        if revision
-        else Op("check-not-exists", _DATA_PREFIX + key)
-    )
+    if revision:
+        return Op("check-index", _DATA_PREFIX + key, index=revision)
+    return Op("check-not-exists", _DATA_PREFIX + key)
 
 
 async def _read_revisions(endpoints: Machines, keys: Sequence[str]) -> dict[str, int]:
