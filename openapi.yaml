@@ -1432,7 +1432,7 @@ paths:
       summary: Whether this node is the leader.
       responses:
         '200':
-          description: It does.
+          description: This node is the leader.
           content:
             application/json:
               schema:
@@ -1441,7 +1441,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404':
-          description: It does not.
+          description: This node is a follower.
           content:
             application/json:
               schema:
@@ -2772,7 +2772,7 @@ paths:
       operationId: history
       x-needs: view
       tags: [executions]
-      summary: The newest executions of a job as columns, newest first, in a compact form.
+      summary: The newest executions of a job as compact columns of equal length, newest first.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -2784,7 +2784,7 @@ paths:
         schema: {type: integer, minimum: 1, maximum: 5000, default: 2000}
       responses:
         '200':
-          description: Columns of equal length.
+          description: OK.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/HistoryColumns'}
@@ -2800,7 +2800,7 @@ paths:
       operationId: jobLinks
       x-needs: view
       tags: [links]
-      summary: A job's signed links, without their paths. Returns the links, the oldest first.
+      summary: A job's signed links, without their paths, the oldest first.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -3027,7 +3027,7 @@ paths:
       operationId: recipients
       x-needs: view
       tags: [notifications]
-      summary: Who is told about a job, and of what. Returns the channels that the server would choose now.
+      summary: Who is notified about a job, and of what. Returns the channels that the server would choose now.
       parameters:
       - name: job
         description: The job's name, or the one that it had in dsari or another system (`hash_id`).
@@ -3658,7 +3658,7 @@ paths:
       operationId: links
       x-needs: view
       tags: [links]
-      summary: The signed links of all jobs, without their paths. Returns the links, the oldest first.
+      summary: The signed links of all jobs, without their paths, the oldest first.
       responses:
         '200':
           description: OK.
@@ -4024,7 +4024,7 @@ paths:
       operationId: previewRecipients
       x-needs: view
       tags: [notifications]
-      summary: Who would be told about a job, without creating it.
+      summary: Who would be notified about a job, without creating it.
       requestBody:
         description: The fields of a job that decide who is told. Others are ignored.
         required: true
@@ -4069,10 +4069,10 @@ paths:
       operationId: notifiers
       x-needs: sign-in
       tags: [notifications]
-      summary: The notifiers of packages that channels can use.
+      summary: The notifiers of packages that this server has and that channels can use, by name.
       responses:
         '200':
-          description: The notifiers that this server has, by name.
+          description: OK.
           content:
             application/json:
               schema:
@@ -4103,8 +4103,7 @@ paths:
       operationId: overview
       x-needs: view
       tags: [cluster]
-      summary: The cluster's health, running executions, the last day's problems, and upcoming fires. Returns the overview, as this server
-        sees it.
+      summary: The cluster's health, running executions, the last day's problems, and upcoming fires, as this server sees them.
       responses:
         '200':
           description: OK.
@@ -4418,7 +4417,7 @@ paths:
       operationId: recipientsOfJobs
       x-needs: view
       tags: [notifications]
-      summary: Who is told about each of several jobs.
+      summary: Who is notified about each of several jobs, by job.
       parameters:
       - name: job
         in: query
@@ -4428,7 +4427,7 @@ paths:
           maxItems: 200
       responses:
         '200':
-          description: By job.
+          description: OK.
           content:
             application/json:
               schema:
@@ -4502,8 +4501,7 @@ paths:
       operationId: roles
       x-needs: sign-in
       tags: [access]
-      summary: The roles. Only administrators see those that neither are built in nor are their own. Returns the roles, the built-in ones
-        first.
+      summary: The roles, the built-in ones first. Only administrators see more than the built-in roles and their own.
       responses:
         '200':
           description: OK.
@@ -4804,10 +4802,10 @@ paths:
       operationId: sessions
       x-needs: admin
       tags: [access]
-      summary: The sessions of people who have signed in at the identity provider, newest first.
+      summary: The open sessions of users who have signed in at the identity provider, newest first.
       responses:
         '200':
-          description: Those that have not ended.
+          description: OK.
           content:
             application/json:
               schema:
@@ -5277,7 +5275,7 @@ paths:
       operationId: store
       x-needs: view-all
       tags: [cluster]
-      summary: The kind of store, and the servers that keep an embedded one. Returns the store, as this server sees it.
+      summary: The kind of store, and the servers that keep an embedded one, as this server sees them.
       responses:
         '200':
           description: OK.
@@ -5448,7 +5446,7 @@ paths:
       operationId: tokens
       x-needs: admin
       tags: [access]
-      summary: The tokens that administrators have made. Those of the token file are not among them. Sorted by name.
+      summary: The tokens that administrators have made, by name. The tokens of the token file are not among them.
       responses:
         '200':
           description: OK.
@@ -5797,10 +5795,10 @@ paths:
       operationId: listZones
       x-needs: view
       tags: [jobs]
-      summary: The time zones of all jobs that have one of their own.
+      summary: The IANA time zones of all jobs that have one of their own, by job.
       responses:
         '200':
-          description: IANA names, by job.
+          description: OK.
           content:
             application/json:
               schema:
@@ -6536,16 +6534,16 @@ components:
         created_at: {type: string, format: date-time, nullable: true}
         updated_at: {type: string, format: date-time, nullable: true}
         running: {type: integer, description: Executions that have not ended.}
-        waiting: {type: integer, description: How many of those wait for their turn or for a node.}
+        waiting: {type: integer, description: How many of the `running` executions wait for their turn or for a node.}
         missed_count: {type: integer, format: int64, description: 'Runs that should have started but could not: there was no node for them,
             or it was too late.'}
         last_missed: {type: string, format: date-time, nullable: true}
         usual_seconds: {type: number, nullable: true, description: The median duration of the last five successful runs. Null until there
             were five.}
         flapping: {type: boolean, description: Whether it keeps failing and recovering.}
-        silenced: {type: boolean, description: 'Whether a silence holds back its messages to all channels now, also because somebody has
-            taken its failure.'}
-        taken_by: {type: string, description: Who has taken its failure; empty if nobody has.}
+        silenced: {type: boolean, description: Whether a silence or an acknowledgement holds back the job's notifications to all channels
+            now.}
+        taken_by: {type: string, description: Who has acknowledged the job's failure; empty if nobody has.}
         blocked_by:
           type: array
           items: {type: string}
@@ -7312,7 +7310,7 @@ components:
             description: Why the calendar may exclude less than you expect.
     Act:
       type: object
-      description: What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what.
+      description: 'An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the object.'
       required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count, changes, cut]
       properties:
         id: {type: string}
@@ -7329,8 +7327,8 @@ components:
             the request that was refused.'}
         from: {type: string, description: The address that the request came from. Empty if a node acted by itself.}
         allowed: {type: boolean, description: False if the request was refused.}
-        count: {type: integer, description: How often this was done in a row. Refusals and acts that change nothing in the store are counted
-            for up to ten minutes.}
+        count: {type: integer, description: How often this was done in a row. Refusals and actions that change nothing in the store are
+            counted for up to ten minutes.}
         changes:
           type: object
           additionalProperties: {$ref: '#/components/schemas/Difference'}
@@ -7465,7 +7463,7 @@ components:
         blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
         silence:
           type: object
-          description: The active silence that covers it for all channels, a taken one first.
+          description: The active silence that covers the job for all channels, preferably an acknowledgement.
           required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, handed_over_by, active,
             active_until, next_window_at]
           properties:
@@ -7566,7 +7564,7 @@ components:
         next:
           type: array
           items: {$ref: '#/components/schemas/ExcludedTime'}
-          description: Those that begin next.
+          description: The events that begin next.
     Caller:
       type: object
       description: Who sent the request, and what the dashboard has to know about the server.
@@ -7677,7 +7675,7 @@ components:
         free_at: {type: string, format: date-time, description: When that fire would find a place.}
     ComingOverlaps:
       type: object
-      description: The overlaps in the part of a period that is still to come, but in at least seven days.
+      description: The overlaps in the future part of a period. At least seven days are searched.
       required: [from, to, known_until, total, on_nodes, overlaps]
       properties:
         from: {type: string, format: date-time}
@@ -7800,8 +7798,8 @@ components:
                 the end of the switch.}
             waiting: {type: string, description: Why the switch is not done yet.}
             failure: {type: string, description: Why the newest switch was called off.}
-            cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
-                up to this time, the other runs the later ones.'}
+            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires
+                up to this time, and the other runs the later fires.'}
           nullable: true
     ComparisonCounts:
       type: object
@@ -7817,8 +7815,8 @@ components:
         twice: {type: integer, description: 'After a switch: run by both sides.'}
         missed: {type: integer, description: 'After a switch: run by neither side.'}
         results: {type: integer, description: Runs whose exit code or output was compared.}
-        exit_code: {type: integer, description: Those of them with another exit code.}
-        output: {type: integer, description: Those of them with another output.}
+        exit_code: {type: integer, description: The compared runs whose exit codes differ.}
+        output: {type: integer, description: The compared runs whose outputs differ.}
     ComparisonDetails:
       type: object
       description: A comparison with its machines and differences.
@@ -7903,8 +7901,8 @@ components:
                 the end of the switch.}
             waiting: {type: string, description: Why the switch is not done yet.}
             failure: {type: string, description: Why the newest switch was called off.}
-            cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
-                up to this time, the other runs the later ones.'}
+            cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires
+                up to this time, and the other runs the later fires.'}
           nullable: true
         machines:
           type: array
@@ -7912,10 +7910,10 @@ components:
         differences:
           type: array
           items: {$ref: '#/components/schemas/Mismatch'}
-          description: The newest ones, newest first.
+          description: The newest differences, newest first.
         outputs:
           type: object
-          description: The newest that were not the same; null if your roles don't show output.
+          description: The newest outputs that differed; null if your roles don't show output.
           required: [at, there, here]
           properties:
             at: {type: string, format: date-time}
@@ -8014,7 +8012,7 @@ components:
         scheduler_started: {type: integer, description: '1 on the leader, else 0.'}
     Declined:
       type: object
-      description: A node that had an order and never started it, and why.
+      description: A node that was told to start an execution but did not, and why.
       required: [node, reason]
       properties:
         node: {type: string}
@@ -8048,7 +8046,7 @@ components:
       enum: [kill, freeze]
     DrillFinding:
       type: object
-      description: Fires of one job that met the same fate.
+      description: Fires of one job that had the same problem.
       required: [job, count, first, detail]
       properties:
         job: {type: string}
@@ -8114,7 +8112,8 @@ components:
       description: The times of the coming year that a calendar excludes.
       required: [timezone, times]
       properties:
-        timezone: {type: string, description: 'The calendar''s, or else the server''s: then its days are those of each job''s zone.'}
+        timezone: {type: string, description: 'The calendar''s time zone. Without one, this is the server''s, but the days apply in each
+            job''s own zone.'}
         times:
           type: array
           items: {$ref: '#/components/schemas/ExcludedTime'}
@@ -8148,7 +8147,7 @@ components:
         fire_time: {type: string, format: date-time, nullable: true, description: When it should have started.}
         decided_at: {type: string, format: date-time, nullable: true}
         not_before: {type: string, format: date-time, nullable: true, description: 'When a retry is due. For a run that has waited: when
-            its order was sent. For a run that waits for a node: until when.'}
+            it was sent to its node. For a run that waits for a node: when it gives up.'}
         waited_for: {type: string, description: 'Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty.'}
         reason:
           type: string
@@ -8169,7 +8168,7 @@ components:
         ended_by: {type: string, description: 'Who killed it, or cancelled it while it waited.'}
         epoch: {type: integer}
         output_size: {type: integer, description: Bytes written in total. Not all of them may be kept.}
-        output_sha256: {type: string, description: Of all bytes written.}
+        output_sha256: {type: string, description: The SHA-256 of all bytes written.}
         cpu_seconds: {type: number, nullable: true, description: Processor time of its processes; null if unknown.}
         max_memory: {type: integer, format: int64, nullable: true, description: 'Peak memory of its largest process, in bytes. Null if it
             is unknown, or less than about 40 MB.'}
@@ -8221,7 +8220,7 @@ components:
           description: The nodes that can run it now.
     ExecutorOption:
       type: object
-      description: What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text.
+      description: An option in a job's `executor_config` or a channel's `notifier_config`. Its value is always a text.
       required: [name, type, description, required, default, choices]
       properties:
         name: {type: string}
@@ -8232,7 +8231,7 @@ components:
             as in a shell. Nobody can read back a `secret`, nor a `key` unless it is the path of a file.
         description: {type: string}
         required: {type: boolean}
-        default: {type: string, description: The text that means the same as none.}
+        default: {type: string, description: The value that applies if the option is left out.}
         choices:
           type: array
           items: {type: string}
@@ -8270,12 +8269,12 @@ components:
           description: The fires and runs after that time, oldest first.
         told:
           type: object
-          description: Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record.
+          description: Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on record.
           required: [at, run_id, about, receivers]
           properties:
             at: {type: string, format: date-time, description: 'When the run was due, or since when the job is blocked.'}
             run_id: {type: string, description: Empty if the job is blocked.}
-            about: {type: string, description: The trouble in a few words.}
+            about: {type: string, description: The failure in a few words.}
             receivers:
               type: array
               items: {$ref: '#/components/schemas/ToldReceiver'}
@@ -8391,7 +8390,7 @@ components:
         met:
           type: array
           items: {$ref: '#/components/schemas/ParentRun'}
-          description: Runs that wait for the other parents.
+          description: This parent's runs that have met the condition, while the job waits for its other parents.
     GroupUse:
       type: object
       description: A run that holds a place or waits for one.
@@ -8514,7 +8513,7 @@ components:
         agent:
           type: object
           additionalProperties: {type: string}
-          description: The server's name and version, its store, the time zone of jobs that have none, and whether all servers know `shadows`.
+          description: The server's name and version, its store, the default time zone, and whether all servers support `shadows`.
         serf:
           type: object
           additionalProperties: {type: string}
@@ -8531,7 +8530,7 @@ components:
         failing: {type: integer}
         in_outage: {type: integer}
         shadow: {type: integer, description: 'Shadows count in `total`, `disabled` and `moving`, but in no other figure.'}
-        moving: {type: integer, description: Those that have a counterpart at an old scheduler.}
+        moving: {type: integer, description: The jobs that are being migrated from an old scheduler.}
     JobLoad:
       type: object
       description: A job's number of fires, and the time of the first.
@@ -8541,7 +8540,7 @@ components:
         tags:
           type: array
           items: {type: string}
-          description: As in `tags`.
+          description: The keys in the heatmap's `tags` under which the job is counted.
         fires: {type: integer}
         first: {type: string, format: date-time}
     JoinCommand:
@@ -8590,7 +8589,7 @@ components:
           description: 'When removing: the servers whose etcd has yet to restart, and accepts the key until then.'
     Leaver:
       type: object
-      description: What has ended of a person, and what they may still have.
+      description: The access that a user has lost, and the access that they may still have.
       required: [name, sessions, token, links, in_token_file, made_tokens, ping_jobs]
       properties:
         name: {type: string}
@@ -8709,8 +8708,8 @@ components:
       required: [Alloc, HeapAlloc, Sys, NumGC, PauseNs]
       properties:
         Alloc: {type: integer, description: The resident bytes.}
-        HeapAlloc: {type: integer, description: The same.}
-        Sys: {type: integer, description: The same.}
+        HeapAlloc: {type: integer, description: The same as `Alloc`.}
+        Sys: {type: integer, description: The same as `Alloc`.}
         NumGC: {type: integer, description: How often garbage was collected.}
         PauseNs:
           type: array
@@ -8777,14 +8776,14 @@ components:
             end of the switch.}
         waiting: {type: string, description: Why the switch is not done yet.}
         failure: {type: string, description: Why the newest switch was called off.}
-        cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
-            up to this time, the other runs the later ones.'}
+        cut: {type: string, format: date-time, nullable: true, description: 'The time of the newest switch. One side has run the fires up
+            to this time, and the other runs the later fires.'}
     NearbyFire:
       type: object
       description: A fire or run near the explained time, and what became of it.
       required: [at, verdict, state, explanation]
       properties:
-        at: {type: string, format: date-time, description: The time by which it can be explained.}
+        at: {type: string, format: date-time, description: The value for the parameter `at` that explains this fire or run.}
         verdict: {$ref: '#/components/schemas/Verdict'}
         state:
           type: string
@@ -8851,10 +8850,10 @@ components:
                 they may contain passwords.'}
           nullable: true
         running: {type: integer, description: Executions that run on it.}
-        ordered: {type: integer, description: Executions that were ordered and have not started.}
+        ordered: {type: integer, description: Executions that were sent to the node and have not started.}
     NodeImpact:
       type: object
-      description: The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first. Disabled
+      description: The jobs that lack nodes if one node is out of service and all others stay as they are, sorted by their next fire. Disabled
         jobs and shadows don't count.
       required: [no_node, no_node_total, fewer_nodes, fewer_nodes_total]
       properties:
@@ -8911,7 +8910,7 @@ components:
                 they may contain passwords.'}
           nullable: true
         running: {type: integer, description: Executions that run on it.}
-        ordered: {type: integer, description: Executions that were ordered and have not started.}
+        ordered: {type: integer, description: Executions that were sent to the node and have not started.}
         jobs:
           type: array
           items: {type: string}
@@ -8972,7 +8971,7 @@ components:
         blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
         silence:
           type: object
-          description: The active silence that covers it for all channels, a taken one first.
+          description: The active silence that covers the job for all channels, preferably an acknowledgement.
           required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, handed_over_by, active,
             active_until, next_window_at]
           properties:
@@ -9051,11 +9050,11 @@ components:
         silences:
           type: array
           items: {$ref: '#/components/schemas/Silence'}
-          description: Those that are not over, the oldest first.
+          description: The silences that are not over, the oldest first.
         runs:
           type: array
           items: {$ref: '#/components/schemas/RunInShort'}
-          description: The newest that have not ended.
+          description: The newest executions that have not ended.
         problems:
           type: array
           items: {$ref: '#/components/schemas/RunInShort'}
@@ -9092,7 +9091,7 @@ components:
         skipped:
           type: array
           items: {$ref: '#/components/schemas/SkippedJob'}
-          description: 'Up to 1,000 of those: first the urgent ones, then those that have no further fire.'
+          description: 'Up to 1,000 of the skipped jobs: first the urgent jobs, then the jobs that have no further fire.'
     Peer:
       type: object
       description: A server that takes part in the election.
@@ -9170,7 +9169,7 @@ components:
         fault: {type: string, description: Why the channel can't be used; else empty.}
     Recipients:
       type: object
-      description: Who is told about a job.
+      description: Who is notified about a job.
       required: [description, chosen_by, recipients, reports]
       properties:
         description: {type: string, description: 'In words, such as `ops and the owner, when it fails and when it works again`.'}
@@ -9208,7 +9207,7 @@ components:
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
     Refresh:
       type: object
-      description: How a look at the old schedulers went.
+      description: The result of polling the old schedulers.
       required: [lacking]
       properties:
         lacking: {type: string, description: Why the comparisons may not be current; empty if they are.}
@@ -9229,7 +9228,7 @@ components:
             the other limits are.'}
     RevokedToken:
       type: object
-      description: A token as it was, with what has ended with it and what its holder may still have.
+      description: A revoked token, the links that ended with it, and the access that its holder may still have.
       required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, links, made_tokens, ping_jobs]
       properties:
         name: {type: string}
@@ -9443,7 +9442,8 @@ components:
           type: array
           items: {type: string}
           description: The setting `standby-of`.
-        after: {type: string, description: The silence after which a standby takes over; empty if it only does so on command.}
+        after: {type: string, description: How long the other cluster must be unreachable before a standby takes over; empty if it only
+            does so on command.}
         copied_at: {type: string, format: date-time, nullable: true, description: When a standby made its newest complete copy.}
         switching: {type: boolean, description: 'Whether a switch has been asked for, and is not complete.'}
         trouble: {type: string, description: Why the two clusters don't work together; empty if they do.}
@@ -9464,7 +9464,7 @@ components:
           items: {$ref: '#/components/schemas/Day'}
     StoreMember:
       type: object
-      description: A server that keeps the store in its etcd. What only a running one can say is null for the others.
+      description: A server that keeps the store in its etcd. Fields that only a running server can report are otherwise null.
       required: [node, state, url, version, size, snapshot_at, problem, revision, decided_until]
       properties:
         node: {type: string}
@@ -9587,7 +9587,7 @@ components:
         note: {type: string, description: 'For a job: when it runs, in words.'}
         usual_seconds: {type: number, nullable: true, description: 'For a job: the median duration of its last five successful runs, or
             the longest while there are fewer.'}
-        places: {type: integer, description: How many runs at a time are no overlap.}
+        places: {type: integer, description: How many runs may be in flight at once before that counts as an overlap.}
         bars:
           type: array
           items: {$ref: '#/components/schemas/TimelineBar'}
@@ -9616,7 +9616,7 @@ components:
         expired: {type: boolean}
     ToldReceiver:
       type: object
-      description: What one receiver has heard of a job's trouble, and why.
+      description: Whether one receiver was notified of a job's failure, and why.
       required: [channel, state, explanation]
       properties:
         channel: {type: string, description: A channel or `owner`. Empty if the explanation holds for everybody.}
@@ -9744,7 +9744,7 @@ components:
         parents:
           type: array
           items: {type: string}
-          description: Those whose runs change.
+          description: The parents whose runs change.
         changed: {type: boolean, description: 'Whether the job''s own conditions change: it is new, deleted or disabled, or has other parents
             or calendars.'}
         nodes:

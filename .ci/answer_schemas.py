@@ -1,4 +1,4 @@
-"""Turns the structs that declare the API's answers into schemas of OpenAPI 3.0. `.ci/shapes.py` writes them."""
+"""Turns the structs that declare the API's responses into schemas of OpenAPI 3.0. `.ci/shapes.py` writes them."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ import msgspec
 Schema = dict[str, Any]
 
 PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean"}
-RENAMED = {"AuditEntry": "Act"}
+RENAMED = {"AuditEntry": "Act", "AuditEvent": "Act"}
 """Schemas that were published under another name than their struct has."""
 
 
 @functools.cache
 def descriptions(declaration: type) -> dict[str, str]:
-    """Return the texts below the fields of a class and its bases, or below the members of an enumeration."""
+    """Return the docstrings of the fields of a class and its bases, or of the members of an enumeration."""
     texts: dict[str, str] = {}
     for base in reversed(declaration.__mro__):
         if not base.__module__.startswith("dkronpy."):
@@ -89,7 +89,7 @@ class AnswerSchemas:
             options = get_args(annotation) if get_origin(annotation) in (Union, UnionType) else (annotation,)
             if msgspec.UnsetType not in options:
                 required.append(key)
-            properties[key] = _described(self._either(options), texts.get(name))
+            properties[key] = _add_description(self._describe_union(options), texts.get(name))
         about = {"description": " ".join(shape.__doc__.split())} if shape.__doc__ else {}
         return {"type": "object", **about, **({"required": required} if required else {}), "properties": properties}
 
@@ -101,7 +101,7 @@ class AnswerSchemas:
         self.named[name] = schema
         return reference(name)
 
-    def _either(self, options: Sequence[Any]) -> Schema:
+    def _describe_union(self, options: Sequence[Any]) -> Schema:
         """Return the schema of a type that may also be None or unset. References can't be nullable, so their schemas
         are repeated."""
         (annotation,) = (option for option in options if option not in (NoneType, msgspec.UnsetType))
@@ -137,11 +137,11 @@ class AnswerSchemas:
     def _unnamed_schema(self, annotation: Any) -> Schema:
         origin, arguments = get_origin(annotation), get_args(annotation)
         if origin in (Union, UnionType):
-            return self._either(arguments)
+            return self._describe_union(arguments)
         if origin in (list, tuple, Sequence):
             return {"type": "array", "items": self.describe(arguments[0])}
         if origin is dict:
-            return {"type": "object", **self._entries(*arguments)}
+            return {"type": "object", **self._describe_entries(*arguments)}
         if origin is Literal:
             return {"type": "string", "enum": [*arguments]}
         if annotation in (Any, msgspec.Raw):
@@ -150,16 +150,16 @@ class AnswerSchemas:
             return {"type": "string", "enum": [member.value for member in annotation]}
         return {"type": PLAIN[annotation]}
 
-    def _entries(self, keys: Any, values: Any) -> Schema:
+    def _describe_entries(self, keys: Any, values: Any) -> Schema:
         """Describe what a dictionary has. Its keys are any texts, or some members of an enumeration."""
         if keys is str:
             return {} if values is Any else {"additionalProperties": self.describe(values)}
         texts = descriptions(keys)
-        return {"properties": {key.value: _described(self.describe(values), texts.get(key.name)) for key in keys}}
+        return {"properties": {key.value: _add_description(self.describe(values), texts.get(key.name)) for key in keys}}
 
 
-def _described(schema: Schema, text: str | None) -> Schema:
-    """Add a description. One that stands beside a reference would be ignored."""
+def _add_description(schema: Schema, text: str | None) -> Schema:
+    """Add a description to a schema. A reference is wrapped, because OpenAPI 3.0 ignores keywords beside it."""
     if text is None:
         return schema
     return {**({"allOf": [schema]} if "$ref" in schema else schema), "description": text}

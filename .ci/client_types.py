@@ -30,17 +30,18 @@ SOURCES = {
     "Execution": ("Execution", "ExecutionRecord"),
     "Token": ("Token", "NewToken", "RevokedToken"),
 }
-"""Types that stand for other schemas than the one of their name. The first says which fields are required."""
-_PLAIN = {name: kind.__name__ for kind, name in PLAIN.items()}
+"""The schemas of the types that don't just mirror the schema of their name. The first says which fields are
+required."""
+_PYTHON_TYPES = {name: kind.__name__ for kind, name in PLAIN.items()}
 
 
 class ClientTypes:
     def __init__(self, schemas: Mapping[str, Schema]) -> None:
         self._schemas = schemas
-        wanted = [name for name in client.__all__ if name in SOURCES or name in schemas]
-        self._sources = {name: SOURCES.get(name, (name,)) for name in wanted if name not in vars(client)}
+        exported = [name for name in client.__all__ if name in SOURCES or name in schemas]
+        self._sources = {name: SOURCES.get(name, (name,)) for name in exported if name not in vars(client)}
         self._types = {source: name for name, sources in self._sources.items() for source in sources}
-        """The names of the types by those of their schemas."""
+        """The name of the client's type for each schema."""
 
     def module(self) -> str:
         """Return the text of dkronpy/client/shapes.py."""
@@ -86,7 +87,7 @@ class ClientTypes:
             case "object":
                 annotation = self._object_type(schema)
             case plain:
-                annotation = _PLAIN[plain]
+                annotation = _PYTHON_TYPES[plain]
         return f"{annotation} | None" if schema.get("nullable") else annotation
 
     def _object_type(self, schema: Schema) -> str:
@@ -96,7 +97,7 @@ class ClientTypes:
         for source, name in self._types.items():  # a nullable object repeats its schema instead of referring to it
             if properties and properties == self._schemas[source].get("properties"):
                 return name
-        kinds = {_PLAIN.get(value.get("type"), "Any") for value in properties.values()}
+        kinds = {_PYTHON_TYPES.get(value.get("type"), "Any") for value in properties.values()}
         return f"dict[str, {kinds.pop() if len(kinds) == 1 else 'Any'}]"
 
 

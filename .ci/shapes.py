@@ -44,7 +44,7 @@ COMPONENTS = (Blackout, Counterpart, ScheduleEntry)
 """Records with a schema of their own."""
 UNUSED = {"$defs", "title", "propertyNames"}
 LIMITS = {"minLength", "maxLength", "pattern", "minimum", "maximum", "minItems", "maxItems", "maxProperties", "default"}
-"""Keywords that say what users may write. Answers have what was stored, perhaps by another version."""
+"""The keywords that limit requests. Responses omit them, because another version may have stored other values."""
 EXAMPLE = {
     "name": "job1",
     "schedule": "@every 10s",
@@ -92,8 +92,8 @@ def job_schemas(answers: AnswerSchemas) -> dict[str, Any]:
 
 
 def channel_schemas() -> dict[str, Any]:
-    """Return the schemas of openapi.yaml that describe channels. Answers lack the secrets, and those that were stored
-    can be omitted when a channel is written."""
+    """Return the schemas of openapi.yaml that describe channels. Responses lack the secrets, and a request can omit the
+    secrets that are stored already."""
     fields, shown = _schema(Channel, answer=False)["properties"], _schema(Channel, answer=True)["properties"]
     for secret in SECRETS:
         kind, _, field = secret.partition(".")
@@ -131,8 +131,10 @@ def channel_schemas() -> dict[str, Any]:
     }
     return {
         "ChannelFields": {"type": "object", "properties": fields},
-        "Channel": _answer("Where notifications go, without its secrets.", properties),
-        "ChangedChannel": _extended("Channel", "A channel after a write.", {"changed_secrets": changed}, required=True),
+        "Channel": _response_schema("Where notifications go, without its secrets.", properties),
+        "ChangedChannel": _extend_schema(
+            "Channel", "A channel after a write.", {"changed_secrets": changed}, required=True
+        ),
     }
 
 
@@ -152,7 +154,7 @@ def role_schemas() -> dict[str, Any]:
     }
     return {
         "RoleFields": {"type": "object", "required": ["level"], "properties": fields["properties"]},
-        "Role": _answer("What the holders of a role may do, and with which jobs.", properties),
+        "Role": _response_schema("What the holders of a role may do, and with which jobs.", properties),
     }
 
 
@@ -167,8 +169,8 @@ def calendar_schemas(answers: AnswerSchemas) -> dict[str, Any]:
     properties = {name: shown[name] for name in calendar_document("", Calendar())}
     review = answers.of_object(CalendarReviewShape)["properties"]
     return {
-        "Calendar": _answer("Times when jobs do not run.", properties),
-        "ChangedCalendar": _extended("Calendar", "A calendar after a write.", review, required=False),
+        "Calendar": _response_schema("Times when jobs do not run.", properties),
+        "ChangedCalendar": _extend_schema("Calendar", "A calendar after a write.", review, required=False),
     }
 
 
@@ -178,7 +180,7 @@ def execution_schemas(execution: dict[str, Any]) -> dict[str, Any]:
     output = {name: record.pop(name) for name in ("output", "output_truncated")}
     return {
         "ExecutionRecord": {**execution, "description": "An execution without its output.", "properties": record},
-        "Execution": _extended("ExecutionRecord", execution["description"], output, required=True),
+        "Execution": _extend_schema("ExecutionRecord", execution["description"], output, required=True),
     }
 
 
@@ -226,11 +228,11 @@ def _inline_struct(record: type) -> dict[str, Any]:
     return {"type": "object", "required": required, "properties": properties}
 
 
-def _answer(description: str, properties: dict[str, Any]) -> dict[str, Any]:
+def _response_schema(description: str, properties: dict[str, Any]) -> dict[str, Any]:
     return {"type": "object", "description": description, "required": [*properties], "properties": properties}
 
 
-def _extended(base: str, description: str, properties: dict[str, Any], *, required: bool) -> dict[str, Any]:
+def _extend_schema(base: str, description: str, properties: dict[str, Any], *, required: bool) -> dict[str, Any]:
     """Return the schema of an object that has more fields than the schema `base`."""
     more = {"type": "object", **({"required": [*properties]} if required else {}), "properties": properties}
     return {"description": description, "allOf": [reference(base), more]}
@@ -239,14 +241,14 @@ def _extended(base: str, description: str, properties: dict[str, Any], *, requir
 def _schema(record: type[Document], *, answer: bool) -> dict[str, Any]:
     """Return the schema of a record, as users write it or as answers show it."""
     schema = TypeAdapter(record).json_schema(mode="serialization" if answer else "validation")
-    plain = _plain(schema, schema.get("$defs", {}), UNUSED | (LIMITS if answer else set()))
-    return _completed(plain, record, answer=answer)
+    plain = _to_openapi(schema, schema.get("$defs", {}), UNUSED | (LIMITS if answer else set()))
+    return _complete_schema(plain, record, answer=answer)
 
 
-def _plain(schema: Any, types: dict[str, Any], dropped: Set[str]) -> Any:
+def _to_openapi(schema: Any, types: dict[str, Any], dropped: Set[str]) -> Any:
     """Translate pydantic's JSON Schema into that of OpenAPI 3.0, with the types of enumerations in place."""
     if isinstance(schema, list):
-        return [_plain(part, types, dropped) for part in schema]
+        return [_to_openapi(part, types, dropped) for part in schema]
     if not isinstance(schema, dict):
         return schema.value if isinstance(schema, Enum) else schema
     if "$ref" in schema:
@@ -255,17 +257,17 @@ def _plain(schema: Any, types: dict[str, Any], dropped: Set[str]) -> Any:
     options = schema.get("anyOf", [])
     if {"type": "null"} in options:
         left = [option for option in options if option != {"type": "null"}]
-        return _nullable(_plain(left[0] if len(left) == 1 else {"anyOf": left}, types, dropped))
+        return _allow_null(_to_openapi(left[0] if len(left) == 1 else {"anyOf": left}, types, dropped))
     order = dict.fromkeys(("type", "format", "required")) | schema
-    found = {key: _plain(order[key], types, dropped) for key in order if key in schema and key not in dropped}
+    found = {key: _to_openapi(order[key], types, dropped) for key in order if key in schema and key not in dropped}
     if "properties" in schema:
-        found["properties"] = {name: _plain(field, types, dropped) for name, field in schema["properties"].items()}
+        found["properties"] = {name: _to_openapi(field, types, dropped) for name, field in schema["properties"].items()}
     if values := found.pop("patternProperties", None):
         (found["additionalProperties"],) = values.values()
     return found
 
 
-def _nullable(schema: dict[str, Any]) -> dict[str, Any]:
+def _allow_null(schema: dict[str, Any]) -> dict[str, Any]:
     """Allow null. OpenAPI 3.0 takes `nullable` only beside a type, and a schema without any type allows null anyway."""
     typed = schema.get("anyOf", [schema])[0]
     if "type" in typed:
@@ -273,7 +275,7 @@ def _nullable(schema: dict[str, Any]) -> dict[str, Any]:
     return schema
 
 
-def _completed(schema: dict[str, Any], record: type[Document], *, answer: bool) -> dict[str, Any]:
+def _complete_schema(schema: dict[str, Any], record: type[Document], *, answer: bool) -> dict[str, Any]:
     """Add what pydantic does not know. What users write may be null and has descriptions and defaults; answers have
     every field."""
     texts, fields = descriptions(record), written_fields(record)
@@ -284,13 +286,13 @@ def _completed(schema: dict[str, Any], record: type[Document], *, answer: bool) 
             whole = part.get("items", part)
             if "oneOf" in whole and answer:
                 whole = part["items"] = whole["oneOf"][-1]
-            _completed(whole["oneOf"][-1] if "oneOf" in whole else whole, inner, answer=answer)
+            _complete_schema(whole["oneOf"][-1] if "oneOf" in whole else whole, inner, answer=answer)
             if inner in COMPONENTS:
                 part["items"] = reference(inner.__name__)
         if answer:
             continue
         if not field.required:
-            _nullable(part)
+            _allow_null(part)
             if "enum" in part:
                 part["enum"].append(None)
             if defaults[field.name] and not isinstance(defaults[field.name], dict):

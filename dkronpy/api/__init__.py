@@ -1,1 +1,1 @@
-"""The HTTP API of a server, with one module per resource. `dkronpy.api.app.application` puts them together."""
+"""The HTTP API of a server. `base/routing.py` explains how routes are declared, and `app.py` puts them together."""

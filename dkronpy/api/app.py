@@ -1,4 +1,4 @@
-"""The HTTP application and its routes."""
+"""Builds a server's aiohttp application from the routes of the core and of the features."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ from dkronpy.api.runs.output import OutputRoutes
 from dkronpy.api.runs.routes import RunRoutes, TriggerRoutes
 
 UPKEEP: Final = web.AppKey("upkeep", OwnerUpkeep)
-"""The work that whoever serves the application runs beside it."""
+"""The key of the background work that the agent has to run while it serves the application."""
 
 
 RouteFactory = Callable[[Context], Iterable[Resource]]
@@ -60,8 +60,7 @@ def application(
     services: Services, job_json: JobJson, hooks: Sequence[Hooks] = (), factories: Iterable[RouteFactory] = ()
 ) -> web.Application:
     """Build the API of one server: the core's routes with the features' `hooks`, and the routes from their `factories`.
-    `job_json` has the jobs of its mirror. Its event streams end when the application shuts down. Turn the access log of
-    the aiohttp runner off: paths of signed links are secrets."""
+    Turn off the access log of the aiohttp runner, because the paths of signed links are secrets."""
     job_json.extend([one.job_fields for one in hooks])
     callers = Callers(services)
     admission = Admission(services, callers, hooks)

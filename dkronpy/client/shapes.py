@@ -19,7 +19,8 @@ _WhatIfKeywords = TypedDict("_WhatIfKeywords", {"from": str})
 
 
 class Act(_ActKeywords):
-    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what."""
+    """An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the
+    object."""
 
     id: str
     at: str
@@ -41,7 +42,7 @@ class Act(_ActKeywords):
     allowed: bool
     """False if the request was refused."""
     count: int
-    """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
+    """How often this was done in a row. Refusals and actions that change nothing in the store are counted for up to ten
     minutes."""
     changes: dict[str, dict[str, Any]]
     """The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***`
@@ -246,7 +247,7 @@ class ClusterStore(TypedDict):
 
 
 class ComingOverlaps(_ComingOverlapsKeywords):
-    """The overlaps in the part of a period that is still to come, but in at least seven days."""
+    """The overlaps in the future part of a period. At least seven days are searched."""
 
     to: str
     known_until: str | None
@@ -327,9 +328,9 @@ class ComparisonDetails(TypedDict):
     """Its switches; null without a counterpart."""
     machines: list[dict[str, Any]]
     differences: list[dict[str, Any]]
-    """The newest ones, newest first."""
+    """The newest differences, newest first."""
     outputs: dict[str, str] | None
-    """The newest that were not the same; null if your roles don't show output."""
+    """The newest outputs that differed; null if your roles don't show output."""
 
 
 class ConcurrencyGroup(TypedDict):
@@ -397,7 +398,7 @@ class Day(TypedDict):
 
 
 class Declined(TypedDict):
-    """A node that had an order and never started it, and why."""
+    """A node that was told to start an execution but did not, and why."""
 
     node: str
     reason: str
@@ -425,7 +426,7 @@ class Drill(TypedDict):
 
 
 class DrillFinding(TypedDict):
-    """Fires of one job that met the same fate."""
+    """Fires of one job that had the same problem."""
 
     job: str
     count: int
@@ -495,8 +496,8 @@ class Execution(TypedDict):
     """When it should have started."""
     decided_at: str | None
     not_before: str | None
-    """When a retry is due. For a run that has waited: when its order was sent. For a run that waits for a node: until
-    when."""
+    """When a retry is due. For a run that has waited: when it was sent to its node. For a run that waits for a node:
+    when it gives up."""
     waited_for: str
     """Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty."""
     reason: str
@@ -523,7 +524,7 @@ class Execution(TypedDict):
     output_size: int
     """Bytes written in total. Not all of them may be kept."""
     output_sha256: str
-    """Of all bytes written."""
+    """The SHA-256 of all bytes written."""
     cpu_seconds: float | None
     """Processor time of its processes; null if unknown."""
     max_memory: int | None
@@ -574,7 +575,7 @@ class Executor(TypedDict):
 
 
 class ExecutorOption(TypedDict):
-    """What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text."""
+    """An option in a job's `executor_config` or a channel's `notifier_config`. Its value is always a text."""
 
     name: str
     type: str
@@ -584,7 +585,7 @@ class ExecutorOption(TypedDict):
     description: str
     required: bool
     default: str
-    """The text that means the same as none."""
+    """The value that applies if the option is left out."""
     choices: list[str]
     """The only possible values. Empty means any."""
 
@@ -614,7 +615,8 @@ class Explanation(TypedDict):
     after: list[NearbyFire]
     """The fires and runs after that time, oldest first."""
     told: dict[str, Any] | None
-    """Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record."""
+    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on
+    record."""
 
 
 class Fire(TypedDict):
@@ -672,7 +674,7 @@ class GraphParent(TypedDict):
     exists: bool
     """False if the job has been deleted."""
     met: list[ParentRun]
-    """Runs that wait for the other parents."""
+    """This parent's runs that have met the condition, while the job waits for its other parents."""
 
 
 class GroupUse(TypedDict):
@@ -748,7 +750,7 @@ class Job(TypedDict):
     running: int
     """Executions that have not ended."""
     waiting: int
-    """How many of those wait for their turn or for a node."""
+    """How many of the `running` executions wait for their turn or for a node."""
     missed_count: int
     """Runs that should have started but could not: there was no node for them, or it was too late."""
     last_missed: str | None
@@ -757,9 +759,9 @@ class Job(TypedDict):
     flapping: bool
     """Whether it keeps failing and recovering."""
     silenced: bool
-    """Whether a silence holds back its messages to all channels now, also because somebody has taken its failure."""
+    """Whether a silence or an acknowledgement holds back the job's notifications to all channels now."""
     taken_by: str
-    """Who has taken its failure; empty if nobody has."""
+    """Who has acknowledged the job's failure; empty if nobody has."""
     blocked_by: list[str]
     """The broken ancestors that keep it from running."""
     outage: dict[str, Any] | None
@@ -799,7 +801,7 @@ class KeyReport(TypedDict):
 
 
 class Leaver(TypedDict):
-    """What has ended of a person, and what they may still have."""
+    """The access that a user has lost, and the access that they may still have."""
 
     name: str
     sessions: int
@@ -882,14 +884,14 @@ class Move(TypedDict):
     failure: str
     """Why the newest switch was called off."""
     cut: str | None
-    """Where the newest switch has cut. One side has run the fires up to this time, the other runs the later ones."""
+    """The time of the newest switch. One side has run the fires up to this time, and the other runs the later fires."""
 
 
 class NearbyFire(TypedDict):
     """A fire or run near the explained time, and what became of it."""
 
     at: str
-    """The time by which it can be explained."""
+    """The value for the parameter `at` that explains this fire or run."""
     verdict: str
     state: str | None
     """The state of its executions, the worst one if they differ; null if there are none. Values: `queued`,
@@ -898,8 +900,8 @@ class NearbyFire(TypedDict):
 
 
 class NodeImpact(TypedDict):
-    """The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first.
-    Disabled jobs and shadows don't count."""
+    """The jobs that lack nodes if one node is out of service and all others stay as they are, sorted by their next
+    fire. Disabled jobs and shadows don't count."""
 
     no_node: list[dict[str, Any]]
     """Jobs that no other node can run."""
@@ -971,7 +973,7 @@ class Pause(TypedDict):
     skipped_jobs: NotRequired[int]
     """When a pause ends: how many jobs would have run during it, if any. Their fires are not caught up."""
     skipped: NotRequired[list[dict[str, Any]]]
-    """Up to 1,000 of those: first the urgent ones, then those that have no further fire."""
+    """Up to 1,000 of the skipped jobs: first the urgent jobs, then the jobs that have no further fire."""
 
 
 class Peer(TypedDict):
@@ -1000,7 +1002,7 @@ class Recipient(TypedDict):
 
 
 class Recipients(TypedDict):
-    """Who is told about a job."""
+    """Who is notified about a job."""
 
     description: str
     """In words, such as `ops and the owner, when it fails and when it works again`."""
@@ -1145,7 +1147,8 @@ class Standby(TypedDict):
     other: list[str]
     """The setting `standby-of`."""
     after: str
-    """The silence after which a standby takes over; empty if it only does so on command."""
+    """How long the other cluster must be unreachable before a standby takes over; empty if it only does so on
+    command."""
     copied_at: str | None
     """When a standby made its newest complete copy."""
     switching: bool
@@ -1157,7 +1160,7 @@ class Standby(TypedDict):
 
 
 class StoreMember(TypedDict):
-    """A server that keeps the store in its etcd. What only a running one can say is null for the others."""
+    """A server that keeps the store in its etcd. Fields that only a running server can report are otherwise null."""
 
     node: str
     state: str
@@ -1264,7 +1267,7 @@ class Token(TypedDict):
 
 
 class ToldReceiver(TypedDict):
-    """What one receiver has heard of a job's trouble, and why."""
+    """Whether one receiver was notified of a job's failure, and why."""
 
     channel: str
     """A channel or `owner`. Empty if the explanation holds for everybody."""
@@ -1341,7 +1344,7 @@ class WhatIfDependent(TypedDict):
 
     name: str
     parents: list[str]
-    """Those whose runs change."""
+    """The parents whose runs change."""
     changed: bool
     """Whether the job's own conditions change: it is new, deleted or disabled, or has other parents or calendars."""
     nodes: str | None

@@ -1,4 +1,4 @@
-"""The routes of roles, tokens, sessions and people."""
+"""The routes that manage who has access: roles, tokens, sessions and users."""
 
 from __future__ import annotations
 
@@ -25,15 +25,16 @@ from dkronpy.core.model.requests import TokenSpec
 from dkronpy.core.model.unknown_fields import unknown_fields
 from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.accounts import all_roles
 
 # ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
 
 MAX_ROLE: Final = 10_000
-"""The most bytes in a stored role. The commit that makes a token contains its roles."""
-_ANSWERED: Final = frozenset(("built_in", "updated_at", "updated_by"))
-"""The fields that only answers have. Clients may send them back."""
+"""The size of a role is limited because the commit that creates a token contains the token's roles."""
+_READ_ONLY_FIELDS: Final = frozenset(("built_in", "updated_at", "updated_by"))
+"""The fields that only responses have. Clients may send them back."""
 RoleDocument = Annotated[JsonObject, named_schema("Role")]
 _RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 
@@ -41,20 +42,19 @@ _RoleBody = Annotated[JsonObject, InBody(schema_ref("RoleFields"))]
 class RoleRoutes(ContextResource, tag="access"):
     @route("GET /v1/roles", Need.SIGN_IN)
     async def roles(self, request: web.Request) -> list[RoleDocument]:
-        """The roles. Only administrators see those that neither are built in nor are their own. Returns the roles, the
-        built-in ones first."""
-        return [role_shape(role) for role in self._shown(request).values()]
+        """The roles, the built-in ones first. Only administrators see more than the built-in roles and their own."""
+        return [role_shape(role) for role in self._visible_roles(request).values()]
 
     @route("GET /v1/roles/{role}", Need.SIGN_IN)
     async def role(self, request: web.Request, name: RecordName) -> RoleDocument:
         """A role."""
-        role = self._shown(request).get(name)
+        role = self._visible_roles(request).get(name)
         if role is None:
-            raise _unknown(name)
+            raise _no_role(name)
         return role_shape(role)
 
-    def _shown(self, request: web.Request) -> dict[str, Role]:
-        """Return the roles that the caller may see: administrators see all, others don't see those of other teams."""
+    def _visible_roles(self, request: web.Request) -> dict[str, Role]:
+        """Return the roles that the caller may see. Only administrators see the roles of other teams."""
         access, roles = caller(request).access, all_roles(self._mirror)
         if access.allows(Need.ADMIN):
             return roles
@@ -70,8 +70,9 @@ class RoleRoutes(ContextResource, tag="access"):
         if data.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
         if name in BUILT_IN:
-            raise _fixed(name)
-        if unknown := unknown_fields(Role, data, _ANSWERED):  # ignoring a misspelt condition would widen the role
+            raise _built_in_error(name)
+        # Ignoring a misspelt condition would widen the role.
+        if unknown := unknown_fields(Role, data, _READ_ONLY_FIELDS):
             raise SpecError(unknown)
         role = validated(Role, {**data, "name": name})
         if len(msgspec.json.encode(role)) > MAX_ROLE:
@@ -83,15 +84,14 @@ class RoleRoutes(ContextResource, tag="access"):
     async def delete_role(self, request: web.Request, name: RecordName) -> RoleDocument:
         """Delete a role that no token has. Returns the role as it was."""
         if name in BUILT_IN:
-            raise _fixed(name)
+            raise _built_in_error(name)
         role = await self._catalog.roles.delete(name, by=by(request))
         if role is None:
-            raise _unknown(name)
+            raise _no_role(name)
         return role_shape(role)
 
 
 def role_shape(role: Role) -> dict[str, Any]:
-    """Return a role as answers show it."""
     return {
         **role.document(),
         "built_in": role.name in BUILT_IN,
@@ -100,17 +100,17 @@ def role_shape(role: Role) -> dict[str, Any]:
     }
 
 
-def _unknown(name: str) -> Problem:
+def _no_role(name: str) -> Problem:
     return Problem(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
 
 
-def _fixed(name: str) -> Problem:
+def _built_in_error(name: str) -> Problem:
     return Problem(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
 
 
-# ---- /v1/tokens: tokens that administrators make and revoke, beside those of the token file.
+# ---- /v1/tokens: the tokens that administrators create and revoke. The token file is separate.
 
-_OPEN: Final = (
+_OPEN_SERVER_MESSAGE: Final = (
     "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
 )
 # A misspelt expiry would make a token that lasts for ever, so unknown fields are errors.
@@ -140,7 +140,7 @@ class NewTokenShape(TokenShape, frozen=True):
 
 
 class RevokedTokenShape(TokenShape, frozen=True):
-    """A token as it was, with what has ended with it and what its holder may still have."""
+    """A revoked token, the links that ended with it, and the access that its holder may still have."""
 
     links: list[LinkShape]
     """The signed links that have ended with it."""
@@ -150,16 +150,16 @@ class RevokedTokenShape(TokenShape, frozen=True):
     """The jobs whose ping URLs it could read. These still work."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class TokenRoutes(ContextResource, tag="access"):
     _callers: Callers
     _owners: LinkOwners
 
     @route("GET /v1/tokens", Need.ADMIN)
     async def tokens(self, request: web.Request) -> list[TokenShape]:
-        """The tokens that administrators have made. Those of the token file are not among them. Sorted by name."""
+        """The tokens that administrators have made, by name. The tokens of the token file are not among them."""
         stored = sorted(self._mirror.tokens.items())
-        return [self._shape(name, token.value) for name, token in stored if not token.value.revoked]
+        return [self._describe(name, token.value) for name, token in stored if not token.value.revoked]
 
     @route("POST /v1/tokens", Need.ADMIN, status=201, errors=[409, 503, 507])
     async def create_token(self, request: web.Request, read_spec: DeferredBody[_TokenBody]) -> NewTokenShape:
@@ -171,14 +171,14 @@ class TokenRoutes(ContextResource, tag="access"):
         expires_at: Default: never.
         expires_in: Instead of `expires_at`, a duration such as `90d`."""
         if caller(request) is EVERYBODY:
-            raise Problem(409, _OPEN)
+            raise Problem(409, _OPEN_SERVER_MESSAGE)
         spec = await read_spec()
         now = self._now()
         expires = spec.expires(now)
         if 0 < expires <= now:
             raise invalid(("expires_at", "is in the past: write a later time"))
         text, record = await self._catalog.tokens.create(spec.name, spec.roles, expires, by=by(request))
-        shape = NewTokenShape(**msgspec.structs.asdict(self._shape(spec.name, record)), token=text)
+        shape = NewTokenShape(**msgspec.structs.asdict(self._describe(spec.name, record)), token=text)
         return shape
 
     @route("DELETE /v1/tokens/{token}", Need.ADMIN, errors=[503, 507])
@@ -193,18 +193,19 @@ class TokenRoutes(ContextResource, tag="access"):
                 fix = "remove its line on every server, and send them the signal HUP; its links end with it"
                 raise Problem(404, f"token {name!r} is in the token file: {fix}")
             raise Problem(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
+        # Links of earlier releases only store a name. Bind them to this token before another one gets the name.
         await self._owners.settle(name)
         owner = LinkOwner(Via.TOKEN, record.digest)
         links = ((job, id, link) for job, id, link in self._owners.usable(name) if self._owners.of(link) == owner)
         shape = RevokedTokenShape(
-            **msgspec.structs.asdict(self._shape(name, record)),
+            **msgspec.structs.asdict(self._describe(name, record)),
             links=[link_shape(self._owners, *each) for each in links],
-            made_tokens=_made_tokens(self._mirror, name, self._now()),
-            ping_jobs=_ping_jobs(self._mirror, [self._callers.access_of(record.roles)]),
+            made_tokens=_tokens_created_by(self._mirror, name, self._now()),
+            ping_jobs=_jobs_with_readable_pings(self._mirror, [self._callers.access_of(record.roles)]),
         )
         return shape
 
-    def _shape(self, name: str, token: TokenRecord) -> TokenShape:
+    def _describe(self, name: str, token: TokenRecord) -> TokenShape:
         return TokenShape(
             name=name,
             roles=token.roles,
@@ -217,19 +218,19 @@ class TokenRoutes(ContextResource, tag="access"):
         )
 
 
-def _made_tokens(mirror: Mirror, name: str, now: int) -> list[str]:
-    """Return the tokens that were made under this name, and still work."""
-    made = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
-    return sorted(each for each, token in made.items() if not (token.revoked or token.expired(now)))
+def _tokens_created_by(mirror: Mirror, name: str, now: TimeNs) -> list[str]:
+    """Return the valid tokens that the user or token of this name has created."""
+    created = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
+    return sorted(each for each, token in created.items() if not (token.revoked or token.expired(now)))
 
 
-def _ping_jobs(mirror: Mirror, accesses: list[Access]) -> list[str]:
+def _jobs_with_readable_pings(mirror: Mirror, accesses: list[Access]) -> list[str]:
     """Return the jobs whose ping URLs somebody with these roles can read."""
     jobs = (stored.value for name in sorted(mirror.pings) if (stored := mirror.jobs.get(name)) is not None)
     return [job.name for job in jobs if job.external and any(one.allows(Need.EDIT, job.name, job) for one in accesses)]
 
 
-# ---- The sessions of people who have signed in at the identity provider.
+# ---- The sessions of users who have signed in at the identity provider.
 
 
 class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
@@ -247,16 +248,14 @@ class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
     """The address from which it was last used."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class SessionRoutes(ContextResource, tag="access"):
     _callers: Callers
 
     @route("GET /v1/sessions", Need.ADMIN)
     async def sessions(self, request: web.Request) -> list[SessionShape]:
-        """The sessions of people who have signed in at the identity provider, newest first.
-
-        200: Those that have not ended."""
-        return [self._shape(id, session) for id, session in self._catalog.sessions.open().items()]
+        """The open sessions of users who have signed in at the identity provider, newest first."""
+        return [self._describe(id, session) for id, session in self._catalog.sessions.open().items()]
 
     @route("DELETE /v1/sessions/{session}", Need.ADMIN, errors=[503, 507])
     async def end_session(self, request: web.Request, id: PathText) -> SessionShape:
@@ -264,9 +263,9 @@ class SessionRoutes(ContextResource, tag="access"):
         session = await self._catalog.sessions.end(id, by=by(request))
         if session is None:
             raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
-        return self._shape(id, session)
+        return self._describe(id, session)
 
-    def _shape(self, id: str, session: WebSession) -> SessionShape:
+    def _describe(self, id: str, session: WebSession) -> SessionShape:
         return SessionShape(
             id=id,
             name=session.name,
@@ -278,11 +277,11 @@ class SessionRoutes(ContextResource, tag="access"):
         )
 
 
-# ---- /v1/people: ends everything of somebody who leaves.
+# ---- /v1/people: ends all access of a user who leaves the organisation.
 
 
 class LeaverShape(msgspec.Struct, frozen=True):
-    """What has ended of a person, and what they may still have."""
+    """The access that a user has lost, and the access that they may still have."""
 
     name: str
     sessions: int
@@ -299,7 +298,7 @@ class LeaverShape(msgspec.Struct, frozen=True):
     """The jobs whose ping URLs they could read. These still work."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class PeopleRoutes(ContextResource, tag="access"):
     _callers: Callers
     _owners: LinkOwners
@@ -312,19 +311,19 @@ class PeopleRoutes(ContextResource, tag="access"):
         200: What has ended, and what they may still have."""
         catalog = self._catalog
         mirror = self._mirror
-        people = catalog.people.named(name)
-        known = [*people, *(each for each in catalog.sessions.open().values() if each.name == name)]
+        users = catalog.people.named(name)
+        known = [*users, *(each for each in catalog.sessions.open().values() if each.name == name)]
         accesses = [self._callers.access_of_person(Person(name, each.groups)) for each in known]
-        keys = {person.key for person in people}
+        keys = {person.key for person in users}
         sessions = await catalog.sessions.end_all(lambda each: each.name == name or each.person in keys, by=by(request))
         token = await catalog.tokens.revoke(name, by=by(request)) if name in mirror.tokens else None
         if token is not None:
             accesses.append(self._callers.access_of(token.roles))
         links = [link_shape(self._owners, *each) for each in await self._owners.end_person(name)]
         in_file = any(each.name == name for each in self._settings().tokens)
-        made = _made_tokens(mirror, name, self._now())
-        if not (accesses or links or in_file or made):
+        created = _tokens_created_by(mirror, name, self._now())
+        if not (accesses or links or in_file or created):
             raise Problem(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
         catalog.auditor.note(by(request), Action.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
-        pings = _ping_jobs(mirror, accesses)
-        return LeaverShape(name, sessions, token is not None, links, in_file, made, pings)
+        pings = _jobs_with_readable_pings(mirror, accesses)
+        return LeaverShape(name, sessions, token is not None, links, in_file, created, pings)

@@ -1,4 +1,4 @@
-"""Who sent a request, and the record of those that were refused."""
+"""Identifies the caller (the token or user) of each request, and records refused requests in the audit log."""
 
 from __future__ import annotations
 
@@ -16,13 +16,12 @@ from dkronpy.api.auth.origin import is_own_page
 from dkronpy.api.base.access import CALLER, EVERYBODY, Caller, caller
 from dkronpy.api.base.client_address import address_of
 from dkronpy.api.base.context import Services
-from dkronpy.api.base.pages import is_ping
+from dkronpy.api.base.pages import is_ping, route_pattern
 from dkronpy.api.base.requests import SAFE, subject_of
-from dkronpy.api.base.responses import Problem
-from dkronpy.cluster.config import Scope
+from dkronpy.api.base.responses import Problem, unauthorized
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.credentials import Via, digest_of
-from dkronpy.core.model.auth.roles import EVERYTHING, READING, Access, Need
+from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Need
 from dkronpy.core.values.times import rfc3339
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.accounts import all_roles
@@ -30,15 +29,11 @@ from dkronpy.storage.catalog.writers.audit import Auditor
 
 log = logging.getLogger(__name__)
 
-# ---- Finds out who sent a request, and what their roles are.
-
-_ACCESS: Final = {Scope.READ: READING, Scope.WRITE: EVERYTHING}
-_REMEMBERED: Final = 4096
-"""For how many combinations of roles and groups the rights are kept."""
+_ACCESS_CACHE_ENTRIES: Final = 4096
 
 
 class Callers:
-    """Knows callers by the current settings, tokens and roles."""
+    """Identifies callers, and computes their access from the current settings, tokens and roles."""
 
     def __init__(self, services: Services) -> None:
         self._settings = services.settings
@@ -48,92 +43,86 @@ class Callers:
         self._tokens = services.catalog.tokens
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
-        """By the names of the roles."""
-        self._decided = lru_cache(_REMEMBERED)(self._decide)
-        """Until a role changes."""
-        self._mirror.subscribe(lambda _: self._decided.cache_clear(), self._mirror.keys.role)
-        self._missing: set[str] = set()
-        """Roles that don't exist, and that the log names."""
+        """The access for each set of role names. Unchanged roles keep the same object, so their streams stay open."""
+        self._cached_access = lru_cache(_ACCESS_CACHE_ENTRIES)(self._compute_access)
+        self._mirror.subscribe(lambda _: self._cached_access.cache_clear(), self._mirror.keys.role)
+        self._logged_missing_roles: set[str] = set()
 
     def find(self, request: web.Request) -> Caller:
-        """Return who sent the request. Raises Problem 401."""
+        """Return who sent the request. Raises HttpError 401."""
         settings = self._settings()
         if not settings.demands_sign_in:
             return EVERYBODY
         scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
-            if (person := self._person(request)) is not None:
-                return person
-            people = settings.knows_people
-            first = "sign in at the dashboard, or send a token" if people else "a token is needed: send it"
-            raise Problem(
-                401,
-                f"{first} as 'Authorization: Bearer TOKEN'",
-                headers={"WWW-Authenticate": 'Bearer realm="dkron"'},
-            )
+            if (user := self._find_user(request)) is not None:
+                return user
+            has_sign_in = settings.knows_people
+            first = "sign in at the dashboard, or send a token" if has_sign_in else "a token is needed: send it"
+            raise unauthorized(f"{first} as 'Authorization: Bearer TOKEN'")
         digest = digest_of(secret.strip())
-        return self._of_file(digest) or self._of_store(digest, address_of(request, settings))
+        return self._find_file_token(digest) or self._find_stored_token(digest, address_of(request, settings))
 
     def admits(self, request: web.Request) -> bool:
-        """Whether a request that was let in still would be, and with the same rights."""
+        """Return whether the caller of an earlier request is still signed in with the same roles."""
         try:
             return self.find(request).access is caller(request).access
         except Problem:
             return False
 
-    def _person(self, request: web.Request) -> Caller | None:
-        """Return who has signed in. Raises Problem 401."""
+    def _find_user(self, request: web.Request) -> Caller | None:
+        """Return the user whom a session cookie or a trusted proxy names. Raises HttpError 401."""
         settings = self._settings()
-        person = by_cookie(request, settings, self._sessions) or by_proxy(request, settings)
-        if person is None or not is_own_page(request, settings):
+        user = by_cookie(request, settings, self._sessions) or by_proxy(request, settings)
+        if user is None or not is_own_page(request, settings):
             return None
-        if not person.session:
-            self._people.note_visit(person.name, person.groups)
-        via = Via.PROVIDER if person.session else Via.PROXY
-        return Caller(person.name, self.access_of_person(person), person.groups, person.session, via)
+        if not user.session:
+            self._people.note_visit(user.name, user.groups)
+        via = Via.PROVIDER if user.session else Via.PROXY
+        return Caller(user.name, self.access_of_person(user), user.groups, user.session, via)
 
-    def access_of_person(self, person: Person) -> Access:
-        """Return what the groups of somebody who has signed in allow."""
-        admins, groups = self._settings().sign_in_admins, person.all_groups
+    def access_of_person(self, user: Person) -> Access:
+        """Return the access that a signed-in user has through their groups."""
+        admins, groups = self._settings().sign_in_admins, user.all_groups
         return self.access_of(["admin"] if any(is_in(group, admins) for group in groups) else [], groups)
 
-    def _of_file(self, digest: str) -> Caller | None:
-        """Return who has this token of the token file."""
+    def _find_file_token(self, digest: str) -> Caller | None:
+        """Return the caller whose token in the token file has this digest."""
         found: Caller | None = None
         for token in self._settings().tokens:
             if hmac.compare_digest(token.digest.hex(), digest):
-                found = Caller(token.name, _ACCESS[token.scope], via=Via.TOKEN_FILE, digest=digest)
+                found = Caller(token.name, ACCESS_BY_SCOPE[token.scope], via=Via.TOKEN_FILE, digest=digest)
         return found
 
-    def _of_store(self, digest: str, address: str) -> Caller:
-        """Return who has this token, which an administrator made, and note its use. Raises Problem 401."""
+    def _find_stored_token(self, digest: str, address: str) -> Caller:
+        """Return the caller whose token in the store has this digest, and record the use. Raises HttpError 401."""
         found = self._tokens.find(digest)
         if found is None:
-            raise _unusable("the token is not known: check it, or ask an operator for another one")
+            raise _bad_token("the token is not known: check it, or ask an operator for another one")
         name, token = found
         if token.revoked:
-            raise _unusable(
+            raise _bad_token(
                 f"token {name!r} was revoked at {rfc3339(token.revoked)}: ask an administrator for a new one"
             )
         if token.expired(self._now()):
-            raise _unusable(f"token {name!r} expired at {rfc3339(token.expires)}: ask an administrator for a new one")
+            raise _bad_token(f"token {name!r} expired at {rfc3339(token.expires)}: ask an administrator for a new one")
         self._tokens.uses.note(name, address)
         return Caller(name, self.access_of(token.roles), via=Via.TOKEN, digest=token.digest)
 
     def access_of(self, roles: Iterable[str], groups: Iterable[str] = ()) -> Access:
-        """Return what somebody may do who has these roles, and is in these groups of the identity provider. It is the
+        """Return the access of a caller with these roles and these groups of the identity provider. The result is the
         same object until one of the roles changes."""
-        return self._decided(tuple(roles), tuple(groups))
+        return self._cached_access(tuple(roles), tuple(groups))
 
-    def _decide(self, given: tuple[str, ...], member_of: tuple[str, ...]) -> Access:
+    def _compute_access(self, role_names: tuple[str, ...], member_of: tuple[str, ...]) -> Access:
         known = all_roles(self._mirror)
-        for name in {*given} - known.keys() - self._missing:
-            self._missing.add(name)
+        for name in {*role_names} - known.keys() - self._logged_missing_roles:
+            self._logged_missing_roles.add(name)
             log.warning("there is no role %r, so it allows nothing: create it with dkron role create", name)
         names = frozenset(
             name
             for name, role in known.items()
-            if name in given or any(is_in(group, role.groups) for group in member_of)
+            if name in role_names or any(is_in(group, role.groups) for group in member_of)
         )
         found = tuple(role for name, role in known.items() if name in names)
         access = self._accesses.get(names)
@@ -142,13 +131,13 @@ class Callers:
         return access
 
 
-def _unusable(detail: str) -> Problem:
+def _bad_token(detail: str) -> Problem:
     return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron", error="invalid_token"'})
 
 
 # ---- Records requests that were refused.
 
-_KINDS: Final = {
+_AUDITED_OBJECTS: Final = {
     "calendars": (ObjectKind.CALENDAR, "calendar"),
     "channels": (ObjectKind.CHANNEL, "channel"),
     "drill": (ObjectKind.NODE, ""),
@@ -173,32 +162,31 @@ _KINDS: Final = {
     "untagged": (ObjectKind.SETTINGS, ""),
     "views": (ObjectKind.VIEW, "view"),
 }
-"""By the path's subject: what the request is about, and the part that names it. All others are
-about jobs."""
+"""For the first segment of a path: the kind of object in the audit log, and the placeholder that has the object's name.
+All other paths are about jobs."""
 
 
-def note_refusal(acts: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
-    """Record the request if `status` means that its sender lacked the right."""
-    resource = request.match_info.route.resource
-    if resource is None or not _is_refusal(mirror, request, status):
+def note_refusal(auditor: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
+    """Record the request in the audit log if `status` means that its sender lacked the permission."""
+    if not _is_refusal(mirror, request, status):
         return
-    path = resource.canonical  # the path itself may contain a secret
-    kind, part = _KINDS.get(subject_of(path), (ObjectKind.JOB, "job"))
-    who = request.get(CALLER, EVERYBODY)  # unset if the sender is unknown
-    by = "" if who is EVERYBODY else who.name
-    acts.note(by, Action.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
+    path = route_pattern(request)  # the path itself may contain a secret
+    kind, part = _AUDITED_OBJECTS.get(subject_of(path), (ObjectKind.JOB, "job"))
+    sender = request.get(CALLER, EVERYBODY)  # unset if the sender is unknown
+    by = "" if sender is EVERYBODY else sender.name
+    auditor.note(by, Action.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
 
 
 def _is_refusal(mirror: Mirror, request: web.Request, status: int) -> bool:
-    changes = request.method not in SAFE
+    is_write = request.method not in SAFE
     match status:
-        case 401:  # without a token, somebody has yet to sign in
-            return changes or "Authorization" in request.headers
+        case 401:  # A read without a token only comes from a user who has yet to sign in.
+            return is_write or "Authorization" in request.headers
         case 403:
             return True
         case 404 | 410 if is_use(request) or is_ping(request):
             return True
-        case 404 if changes:
+        case 404 if is_write:  # A job that the caller may not see gets a 404, too.
             stored = mirror.jobs.get(name := request.match_info.get("job", ""))
             return stored is not None and not caller(request).access.allows(Need.VIEW, name, stored.value)
         case _:

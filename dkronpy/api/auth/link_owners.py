@@ -1,72 +1,68 @@
-"""Whom a signed link belongs to, and whether they may still do what it does."""
+"""Finds the owner of each signed link. A signed link runs a job without a token, but only for as long as its owner, a
+token or a user, may run that job."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from typing import Final, Protocol
 
 from dkronpy.api.auth.oidc.people import Person
 from dkronpy.api.base.access import ANONYMOUS, Caller
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.responses import Problem
 from dkronpy.cluster.config import Scope
 from dkronpy.core.model.auth.credentials import Link, LinkOwner, TokenRecord, Via
-from dkronpy.core.model.auth.roles import EVERYTHING, READING, Access, Need, env_refusals
+from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Need, env_refusals
 from dkronpy.core.values.environment import secrets_in
 
-_GONE_TOKEN: Final = LinkOwner(Via.TOKEN, "")
-_GONE_PERSON: Final = LinkOwner(Via.PROVIDER, "")
-"""Owners that nobody can ever be."""
+_DELETED_TOKEN: Final = LinkOwner(Via.TOKEN, "")
+_DELETED_USER: Final = LinkOwner(Via.PROVIDER, "")
+"""These two owners match no token and no user, so their links never work."""
 
 
 class Rights(Protocol):
-    """Says what roles and groups allow."""
+    """The part of `Authenticator` that is needed here. Importing that class would be circular."""
 
     def access_of(self, roles: Iterable[str]) -> Access: ...
 
-    def access_of_person(self, person: Person) -> Access: ...
+    def access_of_person(self, user: Person) -> Access: ...
 
 
-class LinkOwners:
-    """Judges links by the current tokens, people, roles and settings."""
+@dataclass(eq=False, repr=False)
+class LinkOwners(ContextUser):
+    """Decides from the current tokens, users, roles and settings whether a link still works."""
 
-    def __init__(self, context: Context, rights: Rights) -> None:
-        services = context.services
-        self._context = context
-        self._settings = services.settings
-        self._mirror = services.mirror
-        self._links = services.catalog.links
-        self._people = services.catalog.people
-        self._now = services.now
-        self._rights = rights
+    _callers: Rights
 
     # ---- Who the owner is.
 
     async def of_caller(self, caller: Caller) -> LinkOwner | None:
-        """Return the owner of a caller's links; None on a server that lets everybody in. Raises Problem 401."""
+        """Return the owner of a caller's links; None on a server that lets everybody in. Raises HttpError 401."""
         match caller.via:
             case Via.NOTHING:
                 return None
             case Via.TOKEN | Via.TOKEN_FILE:
                 return LinkOwner(caller.via, caller.digest)
             case Via.PROXY:
-                return LinkOwner(caller.via, (await self._people.visited(caller.name, caller.groups)).id)
+                return LinkOwner(caller.via, (await self._catalog.people.visited(caller.name, caller.groups)).id)
             case Via.PROVIDER:
                 if (session := self._mirror.sessions.get(caller.session)) is None:
                     raise Problem(401, "your session has ended: sign in again")
-                return LinkOwner(caller.via, (await self._people.of_session(session.value)).id)
+                return LinkOwner(caller.via, (await self._catalog.people.of_session(session.value)).id)
 
     def of(self, link: Link) -> LinkOwner | None:
         """Return a link's owner; None if it has none in this cluster."""
+        # A copied link comes from the other cluster of a standby pair, which may have other tokens and users.
         if link.copied:
             return link.owner if link.owner is not None and self._is_known(link.owner, link.by) else None
-        return link.owner or self._by_name(link)
+        return link.owner or self._guess_owner(link)
 
     def _is_known(self, owner: LinkOwner, name: str) -> bool:
-        return bool(self._token(owner, name) or self._scope(owner) or self._people.with_id(owner.id))
+        return bool(self._find_token(owner, name) or self._find_scope(owner) or self._catalog.people.with_id(owner.id))
 
-    def _by_name(self, link: Link) -> LinkOwner | None:
-        """Return the owner of a link that only has a name, as those of earlier releases do."""
+    def _guess_owner(self, link: Link) -> LinkOwner | None:
+        """Return the owner of a link from an earlier release, which only stored the creator's name."""
         settings = self._settings()
         if link.by == ANONYMOUS:
             return None
@@ -76,16 +72,16 @@ class LinkOwners:
         for in_file in settings.tokens:
             if in_file.name == link.by and in_file.scope is Scope.WRITE:
                 return LinkOwner(Via.TOKEN_FILE, in_file.digest.hex())
-        for person in self._people.named(link.by):
-            return LinkOwner(Via.PROVIDER if person.issuer else Via.PROXY, person.id)
-        # Where people sign in, it may be somebody who has not done so since the upgrade.
-        return _GONE_TOKEN if settings.tokens and not settings.knows_people else None
+        for user in self._catalog.people.named(link.by):
+            return LinkOwner(Via.PROVIDER if user.issuer else Via.PROXY, user.id)
+        # On a server with sign-in, the name may belong to a user who has not signed in since the upgrade.
+        return _DELETED_TOKEN if settings.tokens and not settings.knows_people else None
 
-    def _token(self, owner: LinkOwner, name: str) -> TokenRecord | None:
+    def _find_token(self, owner: LinkOwner, name: str) -> TokenRecord | None:
         token = self._mirror.tokens.get(name)
         return token.value if token is not None and token.value.digest == owner.id else None
 
-    def _scope(self, owner: LinkOwner) -> Scope | None:
+    def _find_scope(self, owner: LinkOwner) -> Scope | None:
         return next((token.scope for token in self._settings().tokens if token.digest.hex() == owner.id), None)
 
     # ---- What the owner may still do.
@@ -95,11 +91,11 @@ class LinkOwners:
         return link.fault(self._now()) or self.lapse(job, link) or None
 
     def lapse(self, job: str, link: Link) -> str:
-        """Return why a link no longer works for lack of its owner; empty if it does."""
+        """Return why the owner's access no longer allows the link, or an empty text if it does."""
         owner = self.of(link)
         if owner is None:
             return link.lapse
-        access = self._access(owner, link.by)
+        access = self._access_or_reason(owner, link.by)
         if isinstance(access, str):
             return access
         if (stored := self._mirror.jobs.get(job)) is None:
@@ -112,49 +108,49 @@ class LinkOwners:
             return f"the roles of {link.by} no longer allow the link's variables"
         return ""
 
-    def _access(self, owner: LinkOwner, name: str) -> Access | str:
-        """Return what an owner may do, or why they are out."""
+    def _access_or_reason(self, owner: LinkOwner, name: str) -> Access | str:
+        """Return the owner's access, or the reason why they have none any more."""
         if owner.via is Via.TOKEN_FILE:
-            if (scope := self._scope(owner)) is None:
+            if (scope := self._find_scope(owner)) is None:
                 return f"token {name} is no longer in the token file"
-            return EVERYTHING if scope is Scope.WRITE else READING
+            return ACCESS_BY_SCOPE[scope]
         if owner.via is Via.TOKEN:
-            token = self._token(owner, name)
+            token = self._find_token(owner, name)
             if token is None or token.revoked:
                 return f"token {name} was revoked"
-            return f"token {name} has expired" if token.expired(self._now()) else self._rights.access_of(token.roles)
-        if (person := self._people.with_id(owner.id)) is None:
+            return f"token {name} has expired" if token.expired(self._now()) else self._callers.access_of(token.roles)
+        if (user := self._catalog.people.with_id(owner.id)) is None:
             return f"an administrator has ended the access of {name}"
-        return person.absence(self._now()) or self._rights.access_of_person(Person(person.name, person.groups))
+        return user.absence(self._now()) or self._callers.access_of_person(Person(user.name, user.groups))
 
-    # ---- What is stored about that.
+    # ---- Stores the owners in the links.
 
     def usable(self, name: str = "") -> Iterator[tuple[str, str, Link]]:
-        """Yield the links that have not expired or been used up, as (job, id, link); with a name, those under it."""
+        """Yield (job, id, link) for each link that has not expired or been used up. `name` selects one owner."""
         now = self._now()
         for job in sorted(self._mirror.links):
-            for id, stored in sorted(self._links.of(job).items(), key=lambda item: item[1].value.since):
+            for id, stored in sorted(self._catalog.links.of(job).items(), key=lambda item: item[1].value.since):
                 if stored.value.fault(now) is None and name in ("", stored.value.by):
                     yield job, id, stored.value
 
     async def settle(self, name: str = "") -> None:
-        """Store the owner of each link, or of those under a name, so that a later holder of the name does not get it.
-        Also store its lapse, which a standby can't find out. Raises StoreError."""
+        """Store each link's owner, so that a later holder of the same name does not inherit the link. Also store why
+        the owner lost access, which a standby cluster can't find out. `name` selects one owner. Raises StoreError."""
         if self._context.dormant:
             return
         for job, id, link in [*self.usable(name)]:
             if (owner := self.of(link)) is not None:
-                await self._links.settle(job, id, link, owner, self.lapse(job, link))
+                await self._catalog.links.settle(job, id, link, owner, self.lapse(job, link))
 
     async def end_person(self, name: str) -> list[tuple[str, str, Link]]:
-        """Forget the people of this name, and end the links under it that have no owner here. Return the links of both
-        that no longer work, as `usable` does. Raises StoreError."""
+        """Delete the users of this name, and end the ownerless links that have the name. Return (job, id, link) for all
+        links that no longer work as a result. Raises StoreError."""
         for job, id, link in [*self.usable(name)]:
-            await self._links.settle(job, id, link, self.of(link) or _GONE_PERSON, link.lapse)
+            await self._catalog.links.settle(job, id, link, self.of(link) or _DELETED_USER, link.lapse)
         ids = set[str]()
-        for person in self._people.named(name):
-            await self._people.forget(person)
-            ids.add(person.id)  # their links may be under an earlier name
+        for user in self._catalog.people.named(name):
+            await self._catalog.people.forget(user)
+            ids.add(user.id)  # their links may be under an earlier name
         return [
             (job, id, link)
             for job, id, link in self.usable()

@@ -18,6 +18,7 @@ from dkronpy.api.auth.link_owners import LinkOwners
 from dkronpy.api.base.access import by, caller, check_environment
 from dkronpy.api.base.describe import STRING, HtmlPage, extended_json
 from dkronpy.api.base.idempotency import gone
+from dkronpy.api.base.pages import route_pattern
 from dkronpy.api.base.parameters import InBody, JobName, PathText
 from dkronpy.api.base.responses import JsonResponse, Problem, answer
 from dkronpy.api.base.routing import ContextResource, route
@@ -27,19 +28,18 @@ from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import Deed
 from dkronpy.core.model.requests import LinkSpec
 from dkronpy.core.values.times import rfc3339
-from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
 
 log = logging.getLogger(__name__)
 
 USE: Final = "/v1/links/{job}/{token}"
 TAKE: Final = "/take/{job}/{token}"
-"""The routes that need no token: one runs a job, the other takes its failure."""
-_PRIVATE: Final = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
+"""The paths that need no token. The first runs a job, and the second acknowledges a job's failure."""
+_PRIVATE_HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "same-origin"}
 PAGE_HEADERS: Final = {
-    **_PRIVATE,
+    **_PRIVATE_HEADERS,
     "Content-Security-Policy": "default-src 'none'; form-action 'self'; frame-ancestors 'none'",
 }
-_PAGE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}</title>
+_PAGE_TEMPLATE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}</title>
 <p>This link runs the job <b>{job}</b>{once}. It is valid until {expires}.</p><p>{description}</p>
 <form method="post"><button>Run {job}</button></form>
 """
@@ -80,33 +80,33 @@ class UsedLinkShape(msgspec.Struct, frozen=True):
     run: RunShape
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class LinkRoutes(ContextResource, tag="links"):
     _owners: LinkOwners
 
-    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._catalog.links.of(deed.job).get(deed.id)
+    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+        stored = self._catalog.links.of(replayed.job).get(replayed.id)
         if stored is None:
-            raise gone(f"link {deed.id}")
-        return self._created(request, deed.job, deed.id, stored.value)
+            raise gone(f"link {replayed.id}")
+        return self._respond_created(request, replayed.job, replayed.id, stored.value)
 
-    def _used(self, request: web.Request, deed: Deed) -> JsonResponse[UsedLinkShape]:
-        return answer(request, UsedLinkShape(deed.job, triggered(int(deed.id))), headers=_PRIVATE)
+    def _respond_used(self, request: web.Request, replayed: Deed) -> JsonResponse[UsedLinkShape]:
+        return answer(request, UsedLinkShape(replayed.job, triggered(int(replayed.id))), headers=_PRIVATE_HEADERS)
 
     @route("GET /v1/links", Need.VIEW)
     async def links(self, request: web.Request) -> list[LinkShape]:
-        """The signed links of all jobs, without their paths. Returns the links, the oldest first."""
+        """The signed links of all jobs, without their paths, the oldest first."""
         visibility = self._context.visibility(request)
-        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
+        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._list_links(job)]
         return links
 
     @route("GET /v1/jobs/{job}/links", Need.VIEW)
     async def job_links(self, request: web.Request, name: JobName) -> list[LinkShape]:
-        """A job's signed links, without their paths. Returns the links, the oldest first."""
+        """A job's signed links, without their paths, the oldest first."""
         self._context.job(name)
-        return self._of(name)
+        return self._list_links(name)
 
-    @route("POST /v1/jobs/{job}/links", Need.EDIT, status=201, replay=_created_again)
+    @route("POST /v1/jobs/{job}/links", Need.EDIT, status=201, replay=_replay_creation)
     async def create_link(self, request: web.Request, name: JobName, spec: _LinkBody) -> _NewLink:
         """Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
 
@@ -119,11 +119,11 @@ class LinkRoutes(ContextResource, tag="links"):
         usable = self._context.usable_secrets(request)
         owner = await self._owners.of_caller(caller(request))
         id, link = await self._catalog.links.create(name, spec, by=by(request), owner=owner, usable=usable)
-        return self._created(request, name, id, link)
+        return self._respond_created(request, name, id, link)
 
-    def _created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
+    def _respond_created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
         path = f"/v1/links/{quote(name, safe='')}/{self._catalog.links.token(name, id, link)}"
-        return answer(request, link_shape(self._owners, name, id, link, path), status=201, headers=_PRIVATE)
+        return answer(request, link_shape(self._owners, name, id, link, path), status=201, headers=_PRIVATE_HEADERS)
 
     @route("DELETE /v1/jobs/{job}/links/{link}", Need.EDIT, errors=[503, 507])
     async def revoke_link(self, request: web.Request, name: JobName, id: PathText) -> LinkShape:
@@ -133,7 +133,7 @@ class LinkRoutes(ContextResource, tag="links"):
         self._context.job(name)
         link = await self._catalog.links.revoke(name, id, by=by(request))
         if link is None:
-            raise _unknown(name, id)
+            raise _no_link(name, id)
         return link_shape(self._owners, name, id, link)
 
     @route("PUT /v1/jobs/{job}/links/{link}/owner", Need.ADMIN, errors=[503, 507])
@@ -145,7 +145,7 @@ class LinkRoutes(ContextResource, tag="links"):
         owner = await self._owners.of_caller(caller(request))
         link = await self._catalog.links.take(name, id, by=by(request), owner=owner)
         if link is None:
-            raise _unknown(name, id)
+            raise _no_link(name, id)
         return link_shape(self._owners, name, id, link)
 
     @route(f"GET {USE}", Need.NOTHING)
@@ -154,8 +154,8 @@ class LinkRoutes(ContextResource, tag="links"):
 
         410: The link has expired or has been used."""
         # Mail scanners open links, so only the page's button runs the job.
-        link = self._opened(name, token)
-        page = _PAGE.format(
+        link = self._catalog.links.check(name, token, self._owners.lapse)
+        page = _PAGE_TEMPLATE.format(
             job=escape(name),
             once=", once" if link.once else "",
             expires=rfc3339(link.expires)[:19].replace("T", " ") + " UTC",
@@ -163,28 +163,19 @@ class LinkRoutes(ContextResource, tag="links"):
         )
         return web.Response(text=page, content_type="text/html", headers=PAGE_HEADERS)
 
-    @route(f"POST {USE}", Need.NOTHING, replay=_used)
+    @route(f"POST {USE}", Need.NOTHING, replay=_respond_used)
     async def use_link(self, request: web.Request, name: JobName, token: PathText) -> JsonResponse[UsedLinkShape]:
         """Run the link's job. Needs no token, and ignores the body.
 
         200: The trigger is stored.
         410: The link has expired or has been used."""
-        self._opened(name, token)
-        try:
-            group = await self._catalog.links.use(name, token, self._owners.lapse)
-        except (LinkNotFound, LinkExpired) as error:
-            raise _problem(error) from None
+        self._catalog.links.check(name, token, self._owners.lapse)
+        group = await self._catalog.links.use(name, token, self._owners.lapse)
         id, _, _ = token.partition(".")
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return self._used(request, Deed(name, str(group)))
+        return self._respond_used(request, Deed(name, str(group)))
 
-    def _opened(self, name: str, token: str) -> Link:
-        try:
-            return self._catalog.links.check(name, token, self._owners.lapse)
-        except (LinkNotFound, LinkExpired) as error:
-            raise _problem(error) from None
-
-    def _of(self, job: str) -> list[LinkShape]:
+    def _list_links(self, job: str) -> list[LinkShape]:
         links = sorted(self._catalog.links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
         return [link_shape(self._owners, job, id, stored.value) for id, stored in links]
 
@@ -211,14 +202,9 @@ def link_shape(owners: LinkOwners, job: str, id: str, link: Link, path: str | Un
 
 
 def is_use(request: web.Request) -> bool:
-    """Whether the request uses a link. It needs no token, and its path is a secret."""
-    resource = request.match_info.route.resource
-    return resource is not None and resource.canonical in (USE, TAKE)
+    """Return whether the request uses a signed link. Such a request needs no token, and its path is a secret."""
+    return route_pattern(request) in (USE, TAKE)
 
 
-def _problem(error: LinkNotFound | LinkExpired) -> Problem:
-    return Problem(404 if isinstance(error, LinkNotFound) else 410, str(error))
-
-
-def _unknown(job: str, id: str) -> Problem:
+def _no_link(job: str, id: str) -> Problem:
     return Problem(404, f"job {job!r} has no link {id[:40]!r}")

@@ -1,4 +1,4 @@
-"""What happens around every handler: the checks of a request, errors as responses, and the headers of all responses."""
+"""Wraps every handler: authenticates the request, turns exceptions into responses, and adds the common headers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from dkronpy.api.auth.origin import Gate
 from dkronpy.api.base.access import CALLER, EVERYBODY, caller, check_access, needs, required
 from dkronpy.api.base.client_address import address_of
 from dkronpy.api.base.context import Hooks, Services
-from dkronpy.api.base.pages import is_ping
+from dkronpy.api.base.pages import is_ping, route_pattern
 from dkronpy.api.base.requests import SAFE
 from dkronpy.api.base.responses import EXPECTED, Problem, problem
 from dkronpy.core.model.auth.roles import Need
@@ -33,24 +33,24 @@ _ANY_PATH: Final = "/{unrouted:(?s:.*)}"
 
 
 class Admission:
-    """Wraps the handlers themselves. aiohttp's middlewares and signals would add a tenth to the cost of a request."""
+    """Wraps each handler directly, because aiohttp's middlewares and signals would make a request 10% slower."""
 
     def __init__(self, services: Services, callers: Callers, hooks: Sequence[Hooks]) -> None:
         self._services = services
         self._mirror = services.mirror
         self._callers = callers
-        self._guards = [one.check_write for one in hooks]
+        self._write_checks = [one.check_write for one in hooks]
         self._gate = Gate(services.settings)
         self._node = services.settings().node_name
 
     def routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
-        """Return the routes with their checks, and a last one for all other requests."""
-        routes = (*routes, web.route("*", _ANY_PATH, self._unrouted))
-        return [web.route(one.method, one.path, self._checked(one.handler), **one.kwargs) for one in routes]
+        """Return the wrapped routes, followed by a route for all other requests."""
+        routes = (*routes, web.route("*", _ANY_PATH, self._handle_unrouted))
+        return [web.route(one.method, one.path, self._wrap(one.handler), **one.kwargs) for one in routes]
 
     def still_admits(self, request: web.Request) -> bool:
-        """Whether the sender of an earlier request is still signed in with the same roles, and may still see the job in
-        its path."""
+        """Return whether the caller of an open stream is still signed in with the same roles, and may still see the job
+        in the stream's path."""
         try:
             check_access(request, required(request), self._mirror)
         except Problem:
@@ -66,7 +66,7 @@ class Admission:
         if services.settings().cors_origin:
             headers.extend(self._gate.sharing_headers(request))  # keeps an existing Vary header
 
-    def _checked(self, handler: Handler) -> Handler:
+    def _wrap(self, handler: Handler) -> Handler:
         services, mirror, gate = self._services, self._mirror, self._gate
 
         @functools.wraps(handler)
@@ -77,25 +77,26 @@ class Admission:
                 response: web.StreamResponse = rejection.response()
             else:
                 try:
-                    need = required(request) if settings.demands_sign_in else Need.NOTHING
-                    who = request[CALLER] = EVERYBODY if need is Need.NOTHING else self._callers.find(request)
+                    permission = required(request) if settings.demands_sign_in else Need.NOTHING
+                    sender = request[CALLER] = EVERYBODY if permission is Need.NOTHING else self._callers.find(request)
                     if request.match_info.get("job") in mirror.hash_ids:
                         _use_current_name(request, mirror)
-                    if who is not EVERYBODY:
-                        check_access(request, need, mirror)
+                    if sender is not EVERYBODY:
+                        check_access(request, permission, mirror)
                     if request.method not in SAFE:
-                        for guard in self._guards:
+                        for guard in self._write_checks:
                             guard(request)
                     response = await handler(request)
-                except Exception as error:  # noqa: BLE001 - `_problem` logs those that it doesn't expect
-                    response = self._problem(request, error).response()
+                except Exception as error:  # noqa: BLE001 - `_to_problem` logs unexpected errors
+                    response = self._to_problem(request, error).response()
+            # A stream has sent its headers already.
             if not response.prepared:
                 self.add_headers(request, response)
             return response
 
         return serve
 
-    def _problem(self, request: web.Request, error: Exception) -> Problem:
+    def _to_problem(self, request: web.Request, error: Exception) -> Problem:
         if isinstance(error, EXPECTED):
             refusal = problem(error)
             if "unrouted" not in request.match_info:
@@ -107,15 +108,15 @@ class Admission:
             return Problem(400, f"the body does not match its headers: {' '.join(str(error).split())[:200]}")
         if isinstance(error, ConnectionResetError) and request.transport is None:
             return Problem(400, "the connection was closed during the request")
-        log.error("a request failed", exc_info=error, extra={"method": request.method, "path": _public_path(request)})
+        log.error("a request failed", exc_info=error, extra={"method": request.method, "path": _loggable_path(request)})
         return Problem(500, "the server failed to handle the request: see its log")
 
     @needs(Need.SIGN_IN)
-    async def _unrouted(self, request: web.Request) -> web.Response:
-        """Answer a CORS preflight request, or redirect a path with a trailing slash. Raises Problem 404 or 405."""
+    async def _handle_unrouted(self, request: web.Request) -> web.Response:
+        """Answer a CORS preflight request, or redirect a path with a trailing slash. Raises HttpError 404 or 405."""
         if (preflight := self._gate.preflight(request)) is not None:
             return preflight
-        if allowed := ", ".join(sorted(await _methods(request))):
+        if allowed := ", ".join(sorted(await _allowed_methods(request))):
             raise Problem(405, f"{request.method} is not allowed here: use {allowed}", headers={"Allow": allowed})
         path = request.rel_url.raw_path
         if len(path) > 1 and path.endswith("/"):
@@ -125,7 +126,7 @@ class Admission:
         raise _no_route(request)
 
 
-async def _methods(request: web.Request) -> set[str]:
+async def _allowed_methods(request: web.Request) -> set[str]:
     """Return the methods that have a route for the request's path."""
     resources = request.app.router.resources()
     return {method for resource in resources for method in (await resource.resolve(request))[1]} - {"*"}
@@ -136,8 +137,8 @@ def _no_route(request: web.Request) -> Problem:
 
 
 def _use_current_name(request: web.Request, mirror: Mirror) -> None:
-    """Let the path name a job as the system did that it comes from. The caller must see the job: otherwise the response
-    would tell its name."""
+    """Replace an imported job's former name (`hash_id`) in the path by its current name. This is only done if the
+    caller may see the job, because the response would reveal the name."""
     path = request.match_info
     creates = request.method == "PUT" and len(path) == 1
     if not creates:
@@ -146,7 +147,6 @@ def _use_current_name(request: web.Request, mirror: Mirror) -> None:
             path["job"] = stored.value.name
 
 
-def _public_path(request: web.Request) -> str:
+def _loggable_path(request: web.Request) -> str:
     """Return the request's path for the log. The paths of signed links and pings are secrets."""
-    resource = request.match_info.route.resource
-    return resource.canonical if resource is not None and (is_use(request) or is_ping(request)) else request.path
+    return route_pattern(request) if is_use(request) or is_ping(request) else request.path

@@ -1,4 +1,4 @@
-"""The checks of a request before its caller is known: Host, Origin and TLS."""
+"""Checks a request's Host, Origin and TLS before the caller is authenticated."""
 
 from __future__ import annotations
 
@@ -39,46 +39,45 @@ log = logging.getLogger(__name__)
 # requests that a browser marks as coming from another site, and requests for a name that such a site could own.
 
 LOOKUP: Final = 5.0
-"""Seconds that the resolver has to find the machine's full name."""
-_PRIVATE_NAME: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
-"""The names that nobody can register: those without a dot, and those in the domains of private networks."""
-_ALLOWED: Final = {
+"""How long the resolver may take to find the machine's full name."""
+_PRIVATE_NAME_PATTERN: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
+"""Matches the host names that nobody can register: names without a dot, and the domains of private networks."""
+_PREFLIGHT_HEADERS: Final = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
     "Access-Control-Allow-Headers": (
         "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID"
     ),
     "Access-Control-Max-Age": "600",
 }
-_EXPOSED: Final = (
+_EXPOSED_HEADERS: Final = (
     "ETag, Idempotent-Replayed, Location, X-Next-Cursor, X-Output-Size, X-Output-Start, X-Stale-Since, X-Total-Count, "
     "X-Whom"
 )
 
 
 class Gate:
-    """Admits or rejects requests by the current settings."""
+    """Accepts or rejects requests by their Host and Origin headers, and implements CORS."""
 
     def __init__(self, settings: Callable[[], Settings]) -> None:
         self._settings = settings
-        self._known: Settings | None = None
-        self._hosts: dict[str, bool] = {}
-        self._machine: asyncio.Task[frozenset[str]] | None = None
+        self._cached_settings: Settings | None = None
+        self._own_hosts: dict[str, bool] = {}
+        self._machine_lookup: asyncio.Task[frozenset[str]] | None = None
 
     async def rejection(self, request: web.Request, settings: Settings) -> Problem | None:
-        """Return why the request is rejected; None if it is admitted.
-
-        Pings always are: other sites can't guess their paths, and hosts may use any name of this one."""
-        if settings is not self._known:
-            self._known = settings
-            self._hosts = {}
-            self._machine = None
+        """Return the error with which to reject the request, or None to accept it. Pings (reports of external runs) are
+        always accepted: other sites can't guess their paths, and their senders may use any name for this server."""
+        if settings is not self._cached_settings:
+            self._cached_settings = settings
+            self._own_hosts = {}
+            self._machine_lookup = None
         headers = request.headers
         host = headers.get("Host", "")  # browsers always send one
-        if host and not self._hosts.get(host):
+        if host and not self._own_hosts.get(host):
             # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
             # here has no token and no cookie, but a proxy may sign it in.
-            secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
-            if not (secret or request.secure or is_ping(request) or await self._is_ours(host, settings)):
+            needs_secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
+            if not (needs_secret or request.secure or is_ping(request) or await self._is_own_host(host, settings)):
                 return Problem(
                     421,
                     f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
@@ -88,7 +87,7 @@ class Gate:
         if origin is not None:
             if not (is_own_page(request, settings) or self.shared(origin) or is_ping(request)):
                 return Problem(403, f"pages of {origin[:100]!r} may not use this API: allow them with --cors-origin")
-        elif headers.get("Sec-Fetch-Site") == "cross-site" and not (_follows_link(request) or is_ping(request)):
+        elif headers.get("Sec-Fetch-Site") == "cross-site" and not (_is_page_navigation(request) or is_ping(request)):
             return Problem(403, "pages of other sites may not use this API: allow them with --cors-origin")
         return None
 
@@ -102,35 +101,38 @@ class Gate:
         origin = request.headers.get("Origin")
         if origin is None or not self.shared(origin):
             return {"Vary": "Origin"}
-        return {"Vary": "Origin", "Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED}
+        cors = {"Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": _EXPOSED_HEADERS}
+        return {"Vary": "Origin", **cors}
 
     def preflight(self, request: web.Request) -> web.Response | None:
         """Return the response to a CORS preflight request; None for other requests and origins that are not allowed."""
         if request.method != "OPTIONS" or "Access-Control-Request-Method" not in request.headers:
             return None
-        return web.Response(status=204, headers=_ALLOWED) if self.shared(request.headers.get("Origin")) else None
+        is_allowed = self.shared(request.headers.get("Origin"))
+        return web.Response(status=204, headers=_PREFLIGHT_HEADERS) if is_allowed else None
 
-    async def _is_ours(self, host: str, settings: Settings) -> bool:
-        known = self._hosts.get(host)
+    async def _is_own_host(self, host: str, settings: Settings) -> bool:
+        known = self._own_hosts.get(host)
         if known is None:
-            known = names_node(host, settings) or await self._names_machine(host)
-            if len(self._hosts) < 1000:
-                self._hosts[host] = known
+            known = names_node(host, settings) or await self._is_machine_name(host)
+            # Clients choose the Host header, so the cache must be limited.
+            if len(self._own_hosts) < 1000:
+                self._own_hosts[host] = known
         return known
 
-    async def _names_machine(self, host: str) -> bool:
-        if self._machine is None:  # one task for all requests, because the resolver may take long
-            self._machine = asyncio.create_task(machine_names())
-        return host_name(host) in await asyncio.shield(self._machine)
+    async def _is_machine_name(self, host: str) -> bool:
+        if self._machine_lookup is None:  # one task for all requests, because the resolver may take long
+            self._machine_lookup = asyncio.create_task(machine_names())
+        return host_name(host) in await asyncio.shield(self._machine_lookup)
 
 
 def names_node(host: str, settings: Settings) -> bool:
-    """Whether a Host header means this node. It may be any IP address or private name, the node's name, or a name in
-    its addresses or allowed origins. The first two are safe, because an attacking page sends its own site's name."""
+    """Return whether a Host header means this node: an IP address, a private name, the node's name, or a name in its
+    addresses or allowed origins. The first two are safe because an attacking page sends its own site's name."""
     name = host_name(host)
     if name is None:
         return False
-    if _PRIVATE_NAME.fullmatch(name) or is_address(name):
+    if _PRIVATE_NAME_PATTERN.fullmatch(name) or is_address(name):
         return True
     origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
     ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
@@ -167,8 +169,8 @@ def same_origin(origin: str, host: str) -> bool:
 
 
 def is_own_page(request: web.Request, settings: Settings) -> bool:
-    """Whether a page of this server sends the request, or no page at all. Only then a session's cookie counts, and what
-    a proxy says: browsers add both to the requests of any site."""
+    """Return whether the request comes from a page of this server or from no page. Only then are a session cookie and a
+    proxy's sign-in trusted, because requests from the pages of any site carry them."""
     origin = request.headers.get("Origin")
     if origin is not None:
         public = urlsplit(settings.public_url)
@@ -178,11 +180,11 @@ def is_own_page(request: web.Request, settings: Settings) -> bool:
     return request.method in SAFE if site is None else site in ("same-origin", "none")
 
 
-def _follows_link(request: web.Request) -> bool:
+def _is_page_navigation(request: web.Request) -> bool:
     """Whether a user follows a link on another site to the dashboard or to the page of a signed link, or comes back
     from the identity provider. That is safe, because the other site can't read the response."""
-    shows = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in SAFE)
-    return shows and request.headers.get("Sec-Fetch-Mode") == "navigate"
+    is_page = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in SAFE)
+    return is_page and request.headers.get("Sec-Fetch-Mode") == "navigate"
 
 
 # ---- TLS on the HTTP port: its certificate files, and who may call without TLS or without a certificate.
@@ -203,38 +205,38 @@ class HttpsFiles:
         self.certificate = PemFile("http-cert-file", certificate)
         self.key = PemFile("http-key-file", key)
         self.clients = None if clients is None else PemFile("http-client-ca-file", clients)
-        self._all = [file for file in (self.certificate, self.key, self.clients) if file is not None]
+        self._files = [file for file in (self.certificate, self.key, self.clients) if file is not None]
 
     def __str__(self) -> str:
-        return ", ".join(map(str, self._all))
+        return ", ".join(map(str, self._files))
 
     def read(self) -> list[bytes]:
         """Return the content of the files. Raises BadCertificate."""
-        return [file.read() for file in self._all]
+        return [file.read() for file in self._files]
 
     def check(self) -> Credentials:
         """Read and check the files. Raises BadCertificate."""
         try:
-            return _check(self)
+            return _load_credentials(self)
         except (OSError, ValueError, UnsupportedAlgorithm) as error:
             raise BadCertificate(f"{self} can't be used: {error}") from error
 
 
 class Tls(Renewed[Credentials]):
-    """The API's TLS, from the newest valid files. If these have authorities for callers, every caller must present a
-    certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
+    """The API's TLS context, from the newest valid files. If client authorities are configured, every caller must
+    present a certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
 
     def __init__(self, files: HttpsFiles) -> None:
         """Raises BadCertificate."""
         super().__init__("API", files.read, files.check)
-        self._wants_certificate = files.clients is not None
+        self._requires_certificate = files.clients is not None
 
     @property
     def accepting(self) -> ssl.SSLContext:
         return self._held.context
 
     def refusal(self, request: web.Request) -> web.Response | None:
-        if self._wants_certificate and not request.get_extra_info("peercert"):
+        if self._requires_certificate and not request.get_extra_info("peercert"):
             detail = (
                 "this server only answers callers with a certificate: use https://, and present one that an authority "
                 "in its http-client-ca-file has signed"
@@ -246,7 +248,7 @@ class Tls(Renewed[Credentials]):
         return Problem(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
 
 
-def _check(files: HttpsFiles) -> Credentials:
+def _load_credentials(files: HttpsFiles) -> Credentials:
     own = files.certificate.certificates()[0]
     check_dates(f"{files.certificate}: the certificate", own)
     if not _is_for_servers(own):

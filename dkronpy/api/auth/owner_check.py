@@ -1,10 +1,10 @@
-"""The leader's work on people and the owners of links."""
+"""The leader's background work that ends sessions and signed links when their owners lose access."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -15,14 +15,13 @@ from dkronpy.api.base.context import Services
 from dkronpy.core.model.auth.credentials import PersonRecord
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailure
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import needed
 
 log = logging.getLogger(__name__)
 
 SETTLING: Final = 10.0
-"""Seconds between checks of the links' owners."""
 ASKING: Final = 300.0
-"""Seconds between questions to the identity provider about each person."""
 
 
 class OwnerUpkeep:
@@ -30,38 +29,38 @@ class OwnerUpkeep:
         self._services = services
         self._people = services.catalog.people
         self._sessions = services.catalog.sessions
+        self._next_provider_check = 0.0
         self._owners = owners
 
     async def run(self) -> None:
-        """Work whenever this server leads, until cancelled."""
+        """Do the checks whenever this server leads, until the task is cancelled."""
+        repeat = partial(
+            run_periodically,
+            interval_seconds=SETTLING,
+            wait_first=True,
+            only_if=self._services.cluster.leading,
+            retry_on=StoreError,
+            warning="can't check whether the owners of links and sessions are still there",
+        )
         async with asyncio.TaskGroup() as group:
-            needed(group, self._repeat(self.settle, SETTLING), "the owners of links")
-            needed(group, self._repeat(self.ask_provider, ASKING), "the questions to the identity provider")
+            needed(group, repeat(self.settle), "the owners of links")
+            needed(group, repeat(self._ask_provider_if_due), "the questions to the identity provider")
 
-    async def _repeat(self, work: Callable[[], Awaitable[None]], pause: float) -> None:
-        failures = FirstFailure(log)
-        while True:
-            await asyncio.sleep(SETTLING)
-            if not self._services.cluster.leading():
-                continue
-            try:
-                await work()
-            except StoreError as error:
-                failures.failed("can't check whether the owners of links and sessions are still there: %s", error)
-            else:
-                failures.succeeded()
-            await asyncio.sleep(pause - SETTLING)
+    async def _ask_provider_if_due(self) -> None:
+        # This is called far more often than it is due, so that a new leader asks soon.
+        if (now := asyncio.get_running_loop().time()) >= self._next_provider_check:
+            self._next_provider_check = now + ASKING
+            await self.ask_provider()
 
     async def settle(self) -> None:
-        """Bring the links' records up to date, and forget people who have neither links nor sessions. Raises
-        StoreError."""
+        """Update the links' owners, and delete the users who have neither links nor sessions. Raises StoreError."""
         await self._owners.settle()
         owners = (link.owner for _, _, link in self._owners.usable() if link.owner is not None)
-        people = (person.key for owner in owners if (person := self._people.with_id(owner.id)) is not None)
-        await self._people.forget_others({*people, *(session.person for session in self._sessions.open().values())})
+        users = (user.key for owner in owners if (user := self._people.with_id(owner.id)) is not None)
+        await self._people.forget_others({*users, *(session.person for session in self._sessions.open().values())})
 
     async def ask_provider(self) -> None:
-        """Ask the identity provider about each person who has a refresh token. Raises StoreError."""
+        """Ask the identity provider whether each user with a refresh token still exists. Raises StoreError."""
         provider = Provider(self._services.settings(), self._services.now)
         failures = FirstFailure(log)
         for key in [*self._services.mirror.people]:
@@ -69,7 +68,7 @@ class OwnerUpkeep:
             if stored is None or not stored.value.sealed:
                 continue
             try:
-                await self._ask(provider, stored.value)
+                await self._check_user(provider, stored.value)
             except StoreError:
                 raise
             except ProviderError as error:
@@ -77,19 +76,19 @@ class OwnerUpkeep:
             except Exception:  # no answer of the provider may stop the server
                 log.exception("can't use the identity provider's answer about %s", stored.value.name)
 
-    async def _ask(self, provider: Provider, person: PersonRecord) -> None:
-        token = self._people.refresh_token(person)
-        if not token or person.issuer != provider.settings.oidc_issuer:
-            await self._people.amend(person, lambda old: replace(old, sealed=""))
+    async def _check_user(self, provider: Provider, user: PersonRecord) -> None:
+        token = self._people.refresh_token(user)
+        if not token or user.issuer != provider.settings.oidc_issuer:
+            await self._people.amend(user, lambda old: replace(old, sealed=""))
             return
         try:
             grant = await provider.refresh(token)
         except GrantRefused as error:
-            if await self._people.amend(person, lambda old: replace(old, sealed="", refused=True)):
-                log.warning("the sessions and links of %s end, because %s", person.name, error)
-                await self._sessions.end_all(lambda each: each.person == person.key, by=provider.settings.provider_name)
+            if await self._people.amend(user, lambda old: replace(old, sealed="", refused=True)):
+                log.warning("the sessions and links of %s end, because %s", user.name, error)
+                await self._sessions.end_all(lambda each: each.person == user.key, by=provider.settings.provider_name)
             return
-        # The old token may have ended, so the new one is stored before anything else can fail.
-        confirmed = await self._people.confirm(person, grant.refresh_token or token)
-        if confirmed is not None and (groups := await provider.groups(grant, person.key)) is not None:
+        # The refresh may have invalidated the old token, so the new one is stored before anything else can fail.
+        confirmed = await self._people.confirm(user, grant.refresh_token or token)
+        if confirmed is not None and (groups := await provider.groups(grant, user.key)) is not None:
             await self._people.amend(confirmed, lambda old: replace(old, groups=groups))

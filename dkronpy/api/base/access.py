@@ -1,4 +1,4 @@
-"""What a caller may see and do."""
+"""Checks the permissions of a request's caller, and hides the jobs that the caller's roles don't cover."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insuffi
 
 
 class Caller(NamedTuple):
-    """Who sent a request: the name under which changes are recorded, and what it may do. People also have the groups
-    that the identity provider names, and a session if they have signed in here."""
+    """The token or user who sent a request. Changes are recorded under `name`. A user also has the groups from the
+    identity provider, and a `session` unless a proxy has signed them in."""
 
     name: str
     access: Access
@@ -40,7 +40,7 @@ class Caller(NamedTuple):
     session: str = ""
     via: Via = Via.NOTHING
     digest: str = ""
-    """That of their token, if they have one."""
+    """The digest of the caller's token, if they use one."""
 
 
 CALLER: Final = web.RequestKey("caller", Caller)
@@ -54,89 +54,80 @@ def caller(request: web.Request) -> Caller:
 
 
 def by(request: web.Request) -> str:
-    """Return the name of the request's author."""
+    """Return the name under which the request's changes are recorded."""
     return caller(request).name
 
 
-def needs(need: Need) -> Callable[[_Handler], _Handler]:
-    """Declare what the requests of a handler need."""
+def needs(permission: Need) -> Callable[[_Handler], _Handler]:
+    """Return a decorator that stores the required permission on an aiohttp handler."""
 
     def declare(handler: _Handler) -> _Handler:
-        vars(handler)["need"] = need  # methods and wrappers show it, too
+        vars(handler)["permission"] = permission  # Bound methods and `functools.wraps` pass the attribute on.
         return handler
 
     return declare
 
 
-def need_of(handler: Callable[..., object]) -> Need | None:
-    """Return what a handler has declared."""
-    return getattr(handler, "need", None)
-
-
 def required(request: web.Request) -> Need:
-    """Return what a request needs."""
+    """Return the permission that a request needs. A handler that declares none is only for administrators."""
     if is_dashboard(request) or request.method == "OPTIONS":
         return Need.NOTHING
-    return need_of(request.match_info.handler) or Need.ADMIN
+    return getattr(request.match_info.handler, "permission", Need.ADMIN)
 
 
-def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:
-    """Raise Problem 403 if the caller may not do what the request needs, or 404 if the path names a job that it may not
-    see."""
+def check_access(request: web.Request, permission: Need, mirror: Mirror) -> None:
+    """Raise HttpError 403 if the caller lacks the permission, or 404 if they may not see the job in the path."""
     access = caller(request).access
     name = request.match_info.get("job", "")
     stored = mirror.jobs.get(name)
     job = None if stored is None else stored.value
-    if access.allows(need, name, job):
+    if access.allows(permission, name, job):
         return
-    if not access.allows(need):  # for any job, so that the response doesn't tell whether this one exists
-        raise forbidden(need)
-    if stored is None and need is Need.EDIT:  # the handler checks the job that it creates
+    if not access.allows(permission):  # for any job, so that the response doesn't tell whether this one exists
+        raise forbidden(permission)
+    if stored is None and permission is Need.EDIT:  # the handler checks the job that it creates
         return
     if not access.allows(Need.VIEW, name, job):
-        if request.method == "PUT" and need is Need.EDIT:
+        if request.method == "PUT" and permission is Need.EDIT:
             return  # the handler answers as for a new job that the caller may not create
         raise no_job(name)
-    raise forbidden(need, name)
+    raise forbidden(permission, name)
 
 
 def writable(request: web.Request, old: Job | None, new: Job) -> Job:
-    """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises Problem
+    """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises HttpError
     403."""
     refuse(refusals(caller(request).access, old, new))
     return new
 
 
 def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) -> None:
-    """Raise Problem 403 if the caller may not give these variables to a run of the job."""
+    """Raise HttpError 403 if the caller may not give these variables to a run of the job."""
     refuse(env_refusals(caller(request).access, job, env))
 
 
-def covers(access: Access, need: Need, pattern: str) -> bool:
-    """Whether a role allows this for every job whose name fits the pattern."""
-    roles = (role for role in access.roles if role.grants(need) and not (role.owners or role.metadata))
+def covers(access: Access, permission: Need, pattern: str) -> bool:
+    """Return whether a role grants the permission for every job whose name matches the pattern."""
+    roles = (role for role in access.roles if role.grants(permission) and not (role.owners or role.metadata))
     return any(not role.jobs or is_named(pattern, role.jobs) for role in roles)
 
 
 def refuse(errors: Sequence[Refusal]) -> None:
-    """Raise Problem 403 if there are any."""
+    """Raise HttpError 403 if a role's limits refuse any field."""
     if errors:
         raise Problem(403, str(SpecError([*errors])), errors, headers=INSUFFICIENT)
 
 
-def forbidden(need: Need, job: str = "") -> Problem:
+def forbidden(permission: Need, job: str = "") -> Problem:
     """Return the response to a request whose caller lacks a role."""
     what = f"job {job!r}" if job else "this"
-    return Problem(
-        403,
-        f"your roles don't allow {need.value!r} for {what}: GET /v1/whoami lists them; an administrator can add one",
-        headers=INSUFFICIENT,
-    )
+    fix = "GET /v1/whoami lists them; an administrator can add one"
+    return Problem(403, f"your roles don't allow {permission.value!r} for {what}: {fix}", headers=INSUFFICIENT)
 
 
 # ---- What a caller may see. Everything else is left out of lists, searches, counts, streams and exports.
 
-_NONE: Final = frozenset[str]()
+_NO_JOBS: Final = frozenset[str]()
 
 
 class Visibility:
@@ -144,14 +135,15 @@ class Visibility:
 
     def __init__(self, mirror: Mirror, access: Access) -> None:
         self._mirror = mirror
-        self.access = Access(access.roles)  # a copy, because the visibility is kept only as long as the original
+        # The original is this object's weak key in `VisibilityCache`, so a reference to it would keep both alive.
+        self.access = Access(access.roles)
         self.unlimited = access.allows(Need.VIEW_ALL)
         """Whether the caller sees everything, so that nothing has to be left out."""
         self.all_output = access.allows_all(Need.OUTPUT)
         """Whether the caller may see the output of every run."""
         self._jobs: dict[str, Versioned[Job]] | None = None
         self._patterns: dict[str, bool] = {}
-        """Whether one of these jobs fits a pattern."""
+        """Caches for each pattern whether a visible job matches it."""
 
     @property
     def jobs(self) -> Mapping[str, Versioned[Job]]:
@@ -164,17 +156,17 @@ class Visibility:
 
     @property
     def names(self) -> frozenset[str] | None:
-        """The names of these jobs, as a condition for the history; None if nothing has to be left out."""
+        """The names of the visible jobs, as a filter for the history; None if all jobs are visible."""
         return None if self.unlimited else frozenset(self.jobs)
 
     @property
     def outages(self) -> Set[str]:
-        """The names of these jobs that are in an outage."""
+        """The names of the visible jobs that have failed and not worked since."""
         return self._mirror.outages if self.unlimited else self._mirror.outages & self.jobs.keys()
 
     @property
     def names_with_output(self) -> frozenset[str] | None:
-        """The names of those jobs whose output the caller may see, too; None if that is all output."""
+        """The names of the jobs whose output the caller may see; None if that applies to all jobs."""
         return None if self.all_output else frozenset(self.jobs) - self.hides_output(self.jobs)
 
     def sees(self, name: str) -> bool:
@@ -191,9 +183,9 @@ class Visibility:
         return self._patterns[pattern]
 
     def hides_output(self, jobs: Iterable[str]) -> frozenset[str]:
-        """Return those of these jobs whose output the caller may not see."""
+        """Return the subset of `jobs` whose output the caller may not see."""
         if self.all_output:
-            return _NONE
+            return _NO_JOBS
         return frozenset(name for name in frozenset(jobs) if not self.allows(Need.OUTPUT, name))
 
     def sees_parent(self, job: str, parent: str) -> bool:
@@ -208,28 +200,27 @@ class Visibility:
         return replace(outage, blocked_by="another job", detail="it waits for a job that your roles don't show")
 
     def hidden_relatives(self, name: str) -> frozenset[str]:
-        """Return the names of the job's dependents and blockers that the caller may not see."""
+        """Return the job's dependents, and the broken ancestors that block it, which the caller may not see."""
         if self.unlimited:
-            return _NONE
+            return _NO_JOBS
         stored = self._mirror.jobs.get(name)
-        above = _NONE if stored is None else blockers(self._mirror, stored.value)
-        return frozenset(job for job in (*self._mirror.dependents.get(name, ()), *above) if not self.sees(job))
+        blocking = _NO_JOBS if stored is None else blockers(self._mirror, stored.value)
+        return frozenset(job for job in (*self._mirror.dependents.get(name, ()), *blocking) if not self.sees(job))
 
     def edits(self, edits: Sequence[Edit]) -> list[Edit]:
-        """Return a job's changes as they look to the caller. A definition that only others may see looks like none."""
+        """Return a job's edits without the definitions that the caller may not see. Such edits look like deletions."""
         return [edit if self.sees_version(edit.job) else Edit(edit.since, edit.by) for edit in edits]
 
     def sees_version(self, job: Job | None) -> bool:
-        """Whether the caller may see this definition of a job, which may be an old one. There is nothing to hide if it
-        is None."""
+        """Whether the caller may see this definition of a job, which may be an old one. None is always visible."""
         return self.unlimited or job is None or self.access.allows(Need.VIEW, job.name, job)
 
-    def allows(self, need: Need, name: str) -> bool:
+    def allows(self, permission: Need, name: str) -> bool:
         stored = self._mirror.jobs.get(name)
-        return self.access.allows(need, name, None if stored is None else stored.value)
+        return self.access.allows(permission, name, None if stored is None else stored.value)
 
     def update(self, names: Iterable[str]) -> None:
-        """Take notice of jobs that have changed."""
+        """Update the cache after the jobs of these names have changed."""
         self._patterns.clear()
         if self._jobs is None:
             return
@@ -242,56 +233,55 @@ class Visibility:
 
 
 class Visibilities:
-    """Keeps what each caller may see, and follows the changes of jobs."""
+    """Keeps one `Visibility` for each set of roles, and updates it when jobs change."""
 
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
-        self._known: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
-        mirror.subscribe(self._changed, mirror.keys.job)
+        self._by_access: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
+        mirror.subscribe(self._on_change, mirror.keys.job)
 
     def of(self, request: web.Request) -> Visibility:
         access = caller(request).access
-        visibility = self._known.get(access)
+        visibility = self._by_access.get(access)
         if visibility is None:
-            visibility = self._known[access] = Visibility(self._mirror, access)
+            visibility = self._by_access[access] = Visibility(self._mirror, access)
         return visibility
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[Change]) -> None:
         names = {change.name for change in changes}
-        for visibility in self._known.values():
+        for visibility in self._by_access.values():
             visibility.update(names)
 
 
 # ---- Keeps what is expensive to compute for each group of callers who see the same jobs.
 
 IDLE: Final = 300.0
-"""Seconds after which something that nobody has used is dropped."""
 
 
 class Closable(Protocol):
     def close(self) -> None: ...
 
 
-_Kept = TypeVar("_Kept", bound=Closable)
+_Cached = TypeVar("_Cached", bound=Closable)
 
 
-class PerVisibility(Generic[_Kept]):
-    """Makes an object for each visibility, and closes it once it is idle. All who see everything share one, which is
-    made at once and stays."""
+class PerVisibility(Generic[_Cached]):
+    """Creates an object for each visibility, and closes it once it is idle. Callers who see all jobs share one object,
+    which is created at once and never closed."""
 
-    def __init__(self, make: Callable[[Visibility | None], _Kept]) -> None:
-        """`make` takes None for those who see everything."""
+    def __init__(self, make: Callable[[Visibility | None], _Cached]) -> None:
+        """`make` gets None instead of a visibility for the callers who see all jobs."""
         self._make = make
         self._shared = make(None)
-        self._kept: dict[Visibility, tuple[float, _Kept]] = {}
-        """Each with the time of its last use, which is also their order."""
+        self._cached: dict[Visibility, tuple[float, _Cached]] = {}
+        """Each object with the time of its last use, the least recently used first."""
 
-    def of(self, visibility: Visibility) -> _Kept:
+    def of(self, visibility: Visibility) -> _Cached:
         if visibility.unlimited:
             return self._shared
         now = time.monotonic()
-        _, made = self._kept.pop(visibility, None) or (now, self._make(visibility))
-        self._kept[visibility] = now, made
-        while self._kept[oldest := next(iter(self._kept))][0] < now - IDLE:
-            self._kept.pop(oldest)[1].close()
-        return made
+        _, cached = self._cached.pop(visibility, None) or (now, self._make(visibility))
+        self._cached[visibility] = now, cached
+        while self._cached[oldest := next(iter(self._cached))][0] < now - IDLE:
+            self._cached.pop(oldest)[1].close()
+        return cached

@@ -1,4 +1,4 @@
-"""The address from which a request comes, also behind proxies."""
+"""Finds the IP address from which a request comes, also behind proxies."""
 
 from __future__ import annotations
 
@@ -13,18 +13,17 @@ from dkronpy.cluster.config import Settings
 from dkronpy.util.net.hosts import split_host_port
 
 _Address = IPv4Address | IPv6Address
-_LONGEST: Final = 100
-"""More characters than any address has, with its port."""
+_MAX_ADDRESS_CHARS: Final = 100
 
 
 def comes_from(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
     """Whether the other end of the request's connection is in one of these networks."""
-    return bool(networks) and _is_in(peer(request), networks)
+    return bool(networks) and _is_in_networks(peer(request), networks)
 
 
 def peer(request: web.Request) -> _Address | None:
     """Return the other end of the request's connection; None if it is not known."""
-    return _read(request.remote or "")[0]
+    return _parse_address(request.remote or "")[0]
 
 
 def address_of(request: web.Request, settings: Settings) -> str:
@@ -32,26 +31,25 @@ def address_of(request: web.Request, settings: Settings) -> str:
 
     Each proxy adds the address that it sees to the end of X-Forwarded-For. So an entry only counts if the proxy that
     has added it is trusted: the sender may have written all others."""
-    address, text = _read(request.remote or "")
+    address, text = _parse_address(request.remote or "")
     trusted = settings.trusted_proxies
-    if not (proxies := trusted + settings.auth_proxy_from) or not _is_in(address, proxies):
+    if not (proxies := trusted + settings.auth_proxy_from) or not _is_in_networks(address, proxies):
         return text
     for entry in reversed(",".join(request.headers.getall("X-Forwarded-For", ())).split(",")):
-        address, named = _read(entry.strip()[:_LONGEST])
-        text = named or text
-        if not _is_in(address, trusted):
+        address, forwarded = _parse_address(entry.strip()[:_MAX_ADDRESS_CHARS])
+        text = forwarded or text
+        if not _is_in_networks(address, trusted):
             break
     return text
 
 
-def _is_in(address: _Address | None, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
+def _is_in_networks(address: _Address | None, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
     return address is not None and any(address in network for network in networks)
 
 
 @lru_cache(maxsize=4096)
-def _read(text: str) -> tuple[_Address | None, str]:
-    """Return the address in a text, and its usual form. It has no zone or port, and is an IPv4 address where it stands
-    for one."""
+def _parse_address(text: str) -> tuple[_Address | None, str]:
+    """Return the address in a text, and its canonical text without zone and port. IPv4-mapped addresses become IPv4."""
     try:
         host = text if text.count(":") > 1 and not text.startswith("[") else split_host_port(text, 0)[0]
         address = ip_address(host.partition("%")[0])

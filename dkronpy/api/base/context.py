@@ -1,4 +1,4 @@
-"""What all resources of the API share."""
+"""Defines what the API's routes get from the agent (`Services`) and from the features (`ApiHooks`)."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.model.records import Pause
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.schedule.wording import Clock
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.provisions import Provisions
@@ -79,7 +80,7 @@ class Cluster(Protocol):
         ...
 
     async def await_lockout(self) -> Sequence[str]:
-        """Wait until the servers' own etcd rejects the keys that were removed. Return the servers that are late."""
+        """Wait until the embedded etcd rejects the removed keys. Return the servers that still accept them."""
         ...
 
     def stopping(self) -> bool:
@@ -97,10 +98,9 @@ class Cluster(Protocol):
 
 @dataclass(frozen=True)
 class Services:
-    """The API calls `settings` for each request, because a reload may replace them (tokens, tags). `now` returns ns
-    since the epoch. `faults` returns this node's current problems, and `warnings` those that it will soon have. While
-    the store is unavailable, `stale_since` returns the time (ns) when the mirror was last up to date; otherwise
-    None."""
+    """The parts of the agent that the API uses. `settings` is a function because a reload may replace the settings.
+    `faults` returns this node's current problems, and `warnings` its impending ones. `stale_since` returns when the
+    mirror (the store's copy in memory) was last up to date, or None while the store is available."""
 
     settings: Callable[[], Settings]
     mirror: Mirror
@@ -108,29 +108,29 @@ class Services:
     history: History
     cluster: Cluster
     metrics: Metrics
-    now: Callable[[], int]
+    now: Callable[[], TimeNs]
     faults: Callable[[], Sequence[str]]
     warnings: Callable[[], Sequence[str]]
-    stale_since: Callable[[], int | None]
+    stale_since: Callable[[], TimeNs | None]
 
 
 # ---- What features add to the core's routes.
 
 
 class Question(NamedTuple):
-    """What a caller wants explained: a `run` of a job, or else the time `at` (ns), or else the job's newest trouble."""
+    """What a caller wants explained: a `run` of a job, or else the time `at`, or else the job's newest failure."""
 
     visibility: Visibility
     job: Job
     edits: Sequence[Edit]
     run: int
-    at: int | None
-    now: int
+    at: TimeNs | None
+    now: TimeNs
     show: Clock
 
 
 class Hooks:
-    """A feature overrides those that it needs. The defaults add nothing."""
+    """The points at which a feature extends the core's routes. The default methods add nothing."""
 
     def job_fields(self) -> ExtraFields | None:
         return None
@@ -144,7 +144,7 @@ class Hooks:
         return ()
 
     def attracted(self, job: Job) -> Iterable[str]:
-        """Return the channels that hear of a job because of what it says about itself, such as its owner."""
+        """Return the channels whose rules select the job by a property that its author sets, such as its owner."""
         return ()
 
     def lends_mail_server(self, settings: Settings) -> bool:
@@ -156,27 +156,27 @@ class Hooks:
         return ()
 
     async def told(self, context: Context, question: Question) -> ToldShape | None:
-        """Return who was told of a job's trouble; None if none is on record."""
+        """Return who was notified of a job's failure, or None if no failure is on record."""
         return None
 
     def check_write(self, request: web.Request) -> None:
-        """Raise Problem to refuse a request that may change something."""
+        """Raise HttpError to refuse a request that may change something."""
 
     def dormant(self) -> bool:
-        """Whether another cluster is in charge of the jobs and their links."""
+        """Whether this cluster stands by, so that another cluster is in charge of the jobs and their links."""
         return False
 
     def pause(self) -> Pause | None:
-        """Return a pause that people are shown instead of the stored one."""
+        """Return a pause that users are shown instead of the stored pause."""
         return None
 
 
-# ---- What the API builds from them.
+# ---- The context of all routes.
 
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """Each resource gets the same context."""
+    """The services, caches and look-ups that all routes of a server share."""
 
     services: Services
     job_json: JobJson
@@ -199,11 +199,11 @@ class Context:
     def attracted(self, job: Job) -> list[str]:
         return [name for hooks in self.hooks for name in hooks.attracted(job)]
 
-    def usable_secrets(self, request: web.Request, need: Need = Need.EDIT) -> frozenset[str]:
-        """Return the names of the secrets that the caller may change, and use in jobs. With `Need.VIEW`, those that it
-        could use as an editor."""
+    def usable_secrets(self, request: web.Request, permission: Need = Need.EDIT) -> frozenset[str]:
+        """Return the names of the secrets that the caller may change and use in jobs. With `Permission.VIEW`, return
+        the secrets that they could use if they were an editor."""
         allows = caller(request).access.allows
-        return frozenset(name for name in self.services.mirror.secrets if allows(need, name))
+        return frozenset(name for name in self.services.mirror.secrets if allows(permission, name))
 
     @property
     def exclusions(self) -> Exclusions:
@@ -218,7 +218,7 @@ class Context:
 
     @property
     def provisions(self) -> Provisions:
-        """What the cluster has for its jobs now."""
+        """The calendars, channels, secrets and mail server that jobs can rely on now."""
         mirror, settings = self.services.mirror, self.services.settings()
         mail = bool(settings.mail_host or any(hooks.lends_mail_server(settings) for hooks in self.hooks))
         return Provisions(self.calendars, self.channels, mirror.secrets, mail)
@@ -237,7 +237,7 @@ class Context:
 
     @property
     def shown_pause(self) -> Pause | None:
-        """The newest pause as people are told of it."""
+        """The newest pause of all scheduling, as users see it."""
         for hooks in self.hooks:
             if (pause := hooks.pause()) is not None:
                 return pause
@@ -255,20 +255,36 @@ class Context:
         return self.job_json.body(job, self.visibility(request).hidden_relatives(name))
 
     def writable_job(self, request: web.Request, name: str) -> Job:
-        """Return the job of that name, if the caller may write it. Raises Problem 403 or 404."""
+        """Return the job of that name, if the caller may write it. Raises HttpError 403 or 404."""
         job = self.job(name).value
         return writable(request, job, job)
 
     def member(self, request: web.Request, name: str) -> Member:
-        """Return the node of that name, if the caller may see it. Raises Problem 404."""
+        """Return the node of that name, if the caller may see it. Raises HttpError 404."""
         for member in self.surroundings(request).members:
             if member.name == name:
                 return member
         raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
 
     def job(self, name: str) -> Versioned[Job]:
-        """Return the job of that name. Raises Problem 404."""
+        """Return the job of that name. Raises HttpError 404."""
         job = self.services.mirror.jobs.get(name)
         if job is None:
             raise no_job(name)
         return job
+
+
+@dataclass(eq=False, repr=False)
+class ContextUser:
+    """A base class with short names for the services that most users of the context need."""
+
+    _context: Context
+
+    def __post_init__(self) -> None:
+        self._services = services = self._context.services
+        self._mirror = services.mirror
+        self._catalog = services.catalog
+        self._auditor = services.catalog.auditor
+        self._cluster = services.cluster
+        self._settings = services.settings
+        self._now = services.now

@@ -1,13 +1,14 @@
-"""Reads executions from both places where they can be: those in flight from the store, finished ones from the history.
+"""Reads executions for the routes: executions in flight from the store, and finished executions from the history.
 
-An execution is written to the history before it is removed from the store. So reading the store first finds them
-all, once this server's copy of the history has caught up."""
+An execution is written to the history before it is removed from the store. So reading the store first finds them all,
+once this server's copy of the history has caught up."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -23,11 +24,9 @@ from dkronpy.storage.history.contract import History, Query, StoredOutput, decod
 from dkronpy.storage.history.rules import deleted, newest_first
 from dkronpy.storage.history.search import EVERYTHING, Criteria, filtered, search
 
-_PATIENCE: Final = 1.0
-"""How many seconds to wait for output that is still being stored."""
-_LOOK_AGAIN: Final = 0.05
-_PAGE: Final = 1000
-"""The most executions to read at a time."""
+_OUTPUT_TIMEOUT_SECONDS: Final = 1.0
+_POLL_INTERVAL_SECONDS: Final = 0.05
+_PAGE_EXECUTIONS: Final = 1000
 _MAX_LOOKUPS: Final = 100
 """How many finished executions in the store are looked up in the history, so that none is counted twice."""
 
@@ -51,16 +50,15 @@ class ExecutionReader:
             await self._barrier.wait([key[0]])
         execution = await self._history.get(*key)
         if stored is not None:
-            execution = stored.value if execution is None else _newer(stored.value, execution)
+            execution = stored.value if execution is None else _pick_newer(stored.value, execution)
         if execution is not None and execution.state.final and until is not None and deleted(execution, until):
             return None
         return execution
 
     async def find(self, id: str, job: str | None = None, *, jobs: frozenset[str] | None = None) -> list[Execution]:
-        """Return the executions with this id, newest first: of one job, of several, or of all. The id may also be the
-        one that the system that ran them uses."""
+        """Return the executions with this id or external id, newest first: of one `job`, of some `jobs`, or of all."""
         executions: list[Execution] = []
-        key = _parsed(id)
+        key = _parse_id(id)
         if key is not None and job is not None:
             execution = await self.get((job, *key))
             executions = [] if execution is None else [execution]
@@ -71,7 +69,7 @@ class ExecutionReader:
         return executions or await self._find_external(id, Query(job=job, jobs=jobs))
 
     async def _find_external(self, id: str, query: Query) -> list[Execution]:
-        in_flight = [e for e in self._matching(query) if e.reported and e.reported == id]
+        in_flight = [e for e in self._find_in_flight(query) if e.reported and e.reported == id]
         await self._barrier.wait(_jobs_of(query))
         until = self.deleted_jobs.until
         return [
@@ -87,14 +85,13 @@ class ExecutionReader:
         """Return up to `limit` executions, newest first, and the cursor of the next page (None: this is the last). With
         criteria, a page may be shorter although more pages follow.
 
-        Raises Problem 400 for an invalid cursor."""
+        Raises HttpError 400 for an invalid cursor."""
         query, criteria = self._without_deleted(query, criteria)
-        in_flight = list(self._matching(query))
+        in_flight = list(self._find_in_flight(query))
         await self._barrier.wait(_jobs_of(query))
         try:
             if cursor is not None:
-                place = decode_cursor(cursor)
-                seen = (-place.group, -place.attempt, place.node, place.job)
+                seen = _cursor_sort_key(cursor)
                 in_flight = [execution for execution in in_flight if newest_first(execution) > seen]
             if criteria:
                 in_flight = await filtered(self._history, in_flight, criteria)
@@ -104,8 +101,7 @@ class ExecutionReader:
         except ValueError as error:
             raise invalid(("cursor", str(error))) from None
         if stored.cursor is not None:  # later executions belong to the next pages
-            place = decode_cursor(stored.cursor)
-            end = (-place.group, -place.attempt, place.node, place.job)
+            end = _cursor_sort_key(stored.cursor)
             in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
         merged = _merge(in_flight, stored.executions)
         page = merged[:limit]
@@ -116,7 +112,7 @@ class ExecutionReader:
         executions: list[Execution] = []
         cursor: str | None = None
         while len(executions) < most:
-            page, cursor = await self.page(query, limit=min(most - len(executions), _PAGE), cursor=cursor)
+            page, cursor = await self.page(query, limit=min(most - len(executions), _PAGE_EXECUTIONS), cursor=cursor)
             executions += page
             if cursor is None:
                 return executions, True
@@ -125,16 +121,16 @@ class ExecutionReader:
     async def count(self, query: Query) -> int:
         """Return how many executions match."""
         query, criteria = self._without_deleted(query, EVERYTHING)
-        in_flight = list(self._matching(query))
+        in_flight = list(self._find_in_flight(query))
         await self._barrier.wait(_jobs_of(query))
-        over = [execution for execution in in_flight if execution.state.final][:_MAX_LOOKUPS]
-        less = sum([await self._history.get(*execution.key) is not None for execution in over])
+        finished = [execution for execution in in_flight if execution.state.final][:_MAX_LOOKUPS]
+        excess = sum([await self._history.get(*execution.key) is not None for execution in finished])
         if criteria and (query.states is None or State.SKIPPED in query.states):
             # Deleting a job cancels its triggers for later times. Their groups are later than the deletion.
             skipped = msgspec.structs.replace(query, states=frozenset({State.SKIPPED}))
             records = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
-            less += sum(not criteria.match(execution) for execution in records)
-        return await self._history.count(query) + len(in_flight) - less
+            excess += sum(not criteria.match(execution) for execution in records)
+        return await self._history.count(query) + len(in_flight) - excess
 
     async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, StoredOutput]:
         """Return the last `tail` bytes of each execution's stored output."""
@@ -145,28 +141,25 @@ class ExecutionReader:
     async def settled(self, executions: Sequence[Execution]) -> None:
         """Wait up to a second for the output of runs that have just ended. It is stored shortly after the run's end is
         known, but users expect the whole output of a run that has ended."""
-        fresh = [
+        just_ended = [
             e for e in executions if e.state.final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
         ]
         await self._barrier.wait(execution.job for execution in executions)
-        if not fresh:
+        if not just_ended:
             return
-        try:
-            async with asyncio.timeout(_PATIENCE):
-                for execution in fresh:
-                    await self._settled(execution)
-        except TimeoutError:
-            return  # the history is unavailable, or the node lost output: return what is stored
+        # If the history is unavailable or the node lost output, the caller gets what is stored.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_OUTPUT_TIMEOUT_SECONDS):
+                for execution in just_ended:
+                    await self._wait_for_whole_output(execution)
 
-    async def _settled(self, execution: Execution) -> None:
+    async def _wait_for_whole_output(self, execution: Execution) -> None:
         with self._feed.follow(execution.key) as grown:
             while (await self._history.output(*execution.key, offset=-1, limit=1)).size < execution.output_size:
                 grown.clear()
-                try:
+                with suppress(TimeoutError):
                     # Only the leader is notified of new output. Other servers have to poll.
-                    await asyncio.wait_for(grown.wait(), _LOOK_AGAIN)
-                except TimeoutError:
-                    continue
+                    await asyncio.wait_for(grown.wait(), _POLL_INTERVAL_SECONDS)
 
     def _without_deleted(self, query: Query, criteria: Criteria) -> tuple[Query, Criteria]:
         """Return the query without the runs of deleted jobs whose names are in use again."""
@@ -179,7 +172,7 @@ class ExecutionReader:
         query = msgspec.structs.replace(query, since=max(query.since or 0, until + 1))
         return query, msgspec.structs.replace(criteria, deleted={query.job: until})
 
-    def _matching(self, query: Query) -> Iterator[Execution]:
+    def _find_in_flight(self, query: Query) -> Iterator[Execution]:
         in_flight = self._mirror.executions
         names = _jobs_of(query)
         for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
@@ -188,13 +181,18 @@ class ExecutionReader:
                     yield stored.value
 
 
+def _cursor_sort_key(cursor: str) -> tuple[int, int, str, str]:
+    position = decode_cursor(cursor)
+    return -position.group, -position.attempt, position.node, position.job
+
+
 def _jobs_of(query: Query) -> Collection[str] | None:
     """Return the jobs to which a query is limited; None if it covers all jobs."""
     return query.jobs if query.job is None else (query.job,)
 
 
-def _parsed(id: str) -> tuple[int, int, str] | None:
-    """Return the group, attempt and node in an id; None if it is not one of ours."""
+def _parse_id(id: str) -> tuple[int, int, str] | None:
+    """Return the group, attempt and node in an execution's id, or None if the id has another form."""
     try:
         return parse_execution_id(id)
     except ValueError:
@@ -205,15 +203,15 @@ def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[
     merged = {execution.key: execution for execution in stored}
     for execution in in_flight:
         known = merged.get(execution.key)
-        merged[execution.key] = execution if known is None else _newer(execution, known)
+        merged[execution.key] = execution if known is None else _pick_newer(execution, known)
     return sorted(merged.values(), key=newest_first)
 
 
-def _newer(in_flight: Execution, stored: Execution) -> Execution:
-    """Return the better of an execution's two records. A final state wins over others, a result wins over `lost`, and
-    its details win over their absence."""
-    lacks = not in_flight.state.final or in_flight.state is State.LOST or in_flight == stored.outline
-    if stored.state.final and lacks:
+def _pick_newer(in_flight: Execution, stored: Execution) -> Execution:
+    """Return the newer of an execution's two records. A final state wins over other states, a result wins over `lost`,
+    and a record with details wins over the same record without them."""
+    is_outdated = not in_flight.state.final or in_flight.state is State.LOST or in_flight == stored.outline
+    if stored.state.final and is_outdated:
         return stored
     return in_flight
 

@@ -1,4 +1,4 @@
-"""The header Idempotency-Key, with which a request can be sent again without a second effect."""
+"""Implements the header Idempotency-Key, with which a request can be sent again without a second effect."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.writing import KEYED, JobError, KeyedRequest
 
 HEADER: Final = "Idempotency-Key"
-_KEY: Final = re.compile(r"[ -~]{1,255}")
+_KEY_PATTERN: Final = re.compile(r"[ -~]{1,255}")
 IDEMPOTENCY_KEY: Final = HttpHeader(
     HEADER,
     "A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key "
@@ -35,27 +35,26 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
 )
 
 
-def once(context: Context, handler: Handler, again: Callable[[web.Request, Deed], web.Response]) -> Handler:
-    """Return a handler that carries out each request with a key only once. `again` answers its repetitions.
-
-    The commit that has the handler's effect must name its `Deed`."""
-    receipts = context.services.catalog.receipts
+def once(context: Context, handler: Handler, replay: Callable[[web.Request, Deed], web.Response]) -> Handler:
+    """Return a handler that carries out each request with a key only once, and calls `replay` for its repetitions.
+    `handler` must pass an `IdempotentRequest` to the commit that has its effect."""
+    records = context.services.catalog.receipts
 
     async def handle(request: web.Request) -> web.StreamResponse:
-        keyed = await _keyed(request)
-        if (receipt := await receipts.find(keyed.id)) is None:
+        keyed = await _digest_request(request)
+        if (record := await records.find(keyed.id)) is None:
             token = KEYED.set(keyed)
             try:
                 return await handler(request)
             except (Problem, SpecError, JobError):  # maybe because the same request has just been carried out
-                if (receipt := await receipts.find(keyed.id)) is None:
+                if (record := await records.find(keyed.id)) is None:
                     raise
             finally:
                 KEYED.reset(token)
-        if receipt.digest != keyed.digest:
+        if record.digest != keyed.digest:
             message = "was used for another request: send a new key, or the same method, URL and body"
             raise Problem(422, f"{HEADER} {message}", [(HEADER, message)])
-        response = again(request, receipt.deed)
+        response = replay(request, record.deed)
         response.headers["Idempotent-Replayed"] = "true"
         return response
 
@@ -63,25 +62,25 @@ def once(context: Context, handler: Handler, again: Callable[[web.Request, Deed]
 
 
 def gone(what: str) -> Problem:
-    """Return the answer to a repetition if `what` the first answer has shown no longer exists."""
+    """Return the error for a repeated request whose result, which `what` names, no longer exists."""
     return Problem(410, f"the request with this {HEADER} has been carried out, but {what} no longer exists")
 
 
-async def _keyed(request: web.Request) -> KeyedRequest:
-    """Return only digests, because keys, paths and bodies may be secrets. Raises Problem 400 and 413."""
+async def _digest_request(request: web.Request) -> KeyedRequest:
+    """Return digests of a request, because its key, path and body may be secrets. Raises HttpError 400 and 413."""
     key = request.headers[HEADER]
     if len(key) > 2 and key[0] == key[-1] == '"':
         key = key[1:-1]
-    if not _KEY.fullmatch(key):
+    if not _KEY_PATTERN.fullmatch(key):
         raise invalid((HEADER, "must be 1 to 255 printable ASCII characters, such as a UUID"))
     sender = f"link {request.path}" if required(request) is Need.NOTHING else f"caller {by(request)}"
-    content = _bytes(f"{request.method} {request.raw_path}\n") + await read_body(request)
+    content = _encode(f"{request.method} {request.raw_path}\n") + await read_body(request)
     return KeyedRequest((_digest(sender), _digest(key)), hmac.new(key.encode(), content, "sha256").hexdigest()[:32])
 
 
 def _digest(text: str) -> str:
-    return hashlib.sha256(_bytes(text)).hexdigest()[:32]
+    return hashlib.sha256(_encode(text)).hexdigest()[:32]
 
 
-def _bytes(text: str) -> bytes:
+def _encode(text: str) -> bytes:
     return text.encode(errors="surrogatepass")

@@ -1,4 +1,4 @@
-"""Caches the JSON of jobs, and the text in which a search finds them, until their records or next fires change."""
+"""Caches the JSON of jobs and their search texts, until a job's records or its next fire (due time) change."""
 
 from __future__ import annotations
 
@@ -15,52 +15,51 @@ from dkronpy.core.options.hidden_options import shown_options
 from dkronpy.core.planner.timing.exclusions import Exclusions, early_fires
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import blockers, jobs_below
 from dkronpy.storage.catalog.job_names import open_runs, state_of
 from dkronpy.storage.catalog.mirror import Change, Mirror, Versioned
 
 MAX_KEPT: Final = 20_000
-"""How many jobs are cached."""
-_LISTS: Final = 16
+_MAX_CACHED_LISTS: Final = 16
 """For how many sets of roles the array of all jobs is cached."""
-_SLICE: Final = 500
-"""How many jobs are handled before other tasks get a turn."""
+_ITEMS_PER_TURN: Final = 500
 _Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
-"""A time (ns) that never comes."""
+"""A time that never comes."""
 
 
 class ExtraFields(NamedTuple):
-    """The fields that a feature sets in the JSON of jobs. They are cached `until` that time (ns), or until a record of
-    the `kind` with that name changes."""
+    """The fields that a feature sets in the JSON of jobs. They are cached `until` that time, or until a record of this
+    `kind` changes in the store."""
 
     of: Callable[[str, JobState], Mapping[str, object]]
-    until: int
+    until: TimeNs
     kind: str
 
 
 @dataclass(slots=True)
-class _View:
+class _CachedJob:
     revision: int
     schedule: Schedule | None
     """None if the job has no schedule of its own, or if this version can't read it."""
-    until: int = 0
-    """The time (ns) from which `next` is out of date."""
-    next: int | None = None
+    until: TimeNs = 0
+    """The time from which `next` is out of date."""
+    next: TimeNs | None = None
     body: bytes | None = None
 
 
 class JobJson:
-    """The jobs of the mirror as JSON. `now` returns ns since the epoch."""
+    """Encodes and caches the jobs of the mirror, which is this server's copy of the store."""
 
-    def __init__(self, mirror: Mirror, now: Callable[[], int]) -> None:
+    def __init__(self, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         self._mirror = mirror
         self._now = now
-        self._views: dict[str, _View] = {}
-        self._texts: dict[str, str] = {}
+        self._cached_jobs: dict[str, _CachedJob] = {}
+        self._search_texts: dict[str, str] = {}
         self._names: list[str] | None = None
         self._lists: dict[Visibility | None, tuple[int, bytes]] = {}
-        """The array of all jobs that callers see, and until when (ns) it is up to date. None: those who see all."""
+        """The expiry time and the JSON array of all visible jobs. Callers who see every job have the key None."""
         self.version = 0
         """Increases whenever the JSON of a job changes."""
         self.exclusions = self._read_calendars()
@@ -68,10 +67,10 @@ class JobJson:
         self._extras: list[ExtraFields] = []
         self._extra_kinds: set[str] = set()
         self._extras_until = 0
-        mirror.subscribe(self._changed)
+        mirror.subscribe(self._on_change)
 
     def extend(self, sources: Sequence[Callable[[], ExtraFields | None]]) -> None:
-        """Give all jobs the fields that these return."""
+        """Register the functions with which features add fields to every job."""
         self._sources, self._extras_until = sources, 0
 
     def _renew_extras(self) -> None:
@@ -81,8 +80,8 @@ class JobJson:
         self._extras_until = min((extra.until for extra in self._extras), default=NEVER)
         self._lists.clear()
         self.version += 1
-        for view in self._views.values():
-            view.body = None
+        for cached in self._cached_jobs.values():
+            cached.body = None
 
     def body(self, stored: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
         """Return the JSON of this revision of a job together with its current state. It leaves out the names of
@@ -91,22 +90,22 @@ class JobJson:
         if now >= self._extras_until:
             self._renew_extras()
         name = stored.value.name
-        view = self._views.get(name)
-        if view is None or view.revision != stored.revision:
-            view = self._view(stored)
-        if view.body is None or now >= view.until:
+        cached = self._cached_jobs.get(name)
+        if cached is None or cached.revision != stored.revision:
+            cached = self._cache_job(stored)
+        if cached.body is None or now >= cached.until:
             state = state_of(self._mirror, name)
-            self._advance(view, stored.value, state, now)
-            view.body = self._encoded(view, stored.value, state)
-        return self._encoded(view, stored.value, state_of(self._mirror, name), hidden) if hidden else view.body
+            self._update_next_fire(cached, stored.value, state, now)
+            cached.body = self._encode(cached, stored.value, state)
+        return self._encode(cached, stored.value, state_of(self._mirror, name), hidden) if hidden else cached.body
 
-    def _encoded(self, view: _View, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
+    def _encode(self, cached: _CachedJob, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
         runs = list(open_runs(self._mirror, job.name))
         shape = job_shape(
             job,
             state,
             children=self._mirror.dependents.get(job.name, set()) - hidden,
-            next=None if state.spent else view.next,
+            next=None if state.spent else cached.next,
             running=len(runs),
             waiting=sum(run.waits for run in runs),
             blocked_by=blockers(self._mirror, job) - hidden,
@@ -115,19 +114,19 @@ class JobJson:
             shape.update(extra.of(job.name, state))
         return encode(shape)
 
-    def next(self, stored: Versioned[Job]) -> int | None:
-        """Return the job's next fire (ns); None if it has none."""
-        view = self._views.get(stored.value.name)
-        if view is None or view.revision != stored.revision:
-            view = self._view(stored)
+    def next(self, stored: Versioned[Job]) -> TimeNs | None:
+        """Return the time of the job's next fire, or None if it has none."""
+        cached = self._cached_jobs.get(stored.value.name)
+        if cached is None or cached.revision != stored.revision:
+            cached = self._cache_job(stored)
         now = self._now()
-        if now >= view.until:
-            view.body = None
-            self._advance(view, stored.value, state_of(self._mirror, stored.value.name), now)
-        return view.next
+        if now >= cached.until:
+            cached.body = None
+            self._update_next_fire(cached, stored.value, state_of(self._mirror, stored.value.name), now)
+        return cached.next
 
     async def upcoming(self) -> list[tuple[int, str]]:
-        """Return the next fire of each job that has one and is no shadow, as (time, job)."""
+        """Return (next fire, job name) for each scheduled job, except shadows, whose fires start nothing."""
         jobs = (stored for stored in self.jobs() if not stored.value.shadow)
         return [(next, stored.value.name) async for stored in unhurried(jobs) if (next := self.next(stored))]
 
@@ -139,10 +138,10 @@ class JobJson:
         return [jobs[name] for name in self._names if name in jobs]
 
     def text(self, job: Job) -> str:
-        """Return what a search for words looks at, in lower case."""
-        text = self._texts.get(job.name)
+        """Return the text in which a search finds the job, in lower case."""
+        text = self._search_texts.get(job.name)
         if text is None:
-            text = self._texts[job.name] = _searched(job)
+            text = self._search_texts[job.name] = _build_search_text(job)
         return text
 
     async def array(self, jobs: Iterable[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
@@ -166,56 +165,59 @@ class JobJson:
             return body
         version, jobs = self.version, self.jobs(visibility)
         body = await self.array(jobs, limited)
-        views = [self._views.get(stored.value.name) for stored in jobs]
-        if version == self.version and all(views):
-            if len(self._lists) >= _LISTS:
+        entries = [self._cached_jobs.get(stored.value.name) for stored in jobs]
+        # Other tasks have run meanwhile, so the array is only cached if no job has changed.
+        if version == self.version and all(entries):
+            if len(self._lists) >= _MAX_CACHED_LISTS:
                 self._lists.clear()
-            self._lists[limited] = min((view.until for view in views if view), default=NEVER), body
+            self._lists[limited] = min((cached.until for cached in entries if cached), default=NEVER), body
         return body
 
-    def _view(self, stored: Versioned[Job]) -> _View:
+    def _cache_job(self, stored: Versioned[Job]) -> _CachedJob:
         job = stored.value
-        view = _View(stored.revision, readable_schedule(job))
+        cached = _CachedJob(stored.revision, readable_schedule(job))
         current = self._mirror.jobs.get(job.name)
         if current is not None and current.revision == stored.revision:
-            if len(self._views) >= MAX_KEPT:
-                self._views.clear()
-            self._views[job.name] = view
-        return view
+            if len(self._cached_jobs) >= MAX_KEPT:
+                self._cached_jobs.clear()
+            self._cached_jobs[job.name] = cached
+        return cached
 
-    def _advance(self, view: _View, job: Job, state: JobState, now: int) -> None:
+    def _update_next_fire(self, cached: _CachedJob, job: Job, state: JobState, now: TimeNs) -> None:
         """Compute the next fire if the known one has passed."""
-        if now >= view.until:
+        if now >= cached.until:
             early = early_fires(state)
-            view.next = None if view.schedule is None else self.exclusions.next_fire(job, view.schedule, now, early)
-            view.until = NEVER if view.next is None else view.next
+            cached.next = (
+                None if cached.schedule is None else self.exclusions.next_fire(job, cached.schedule, now, early)
+            )
+            cached.until = NEVER if cached.next is None else cached.next
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[Change]) -> None:
         for change in changes:
             match change.kind:
-                case "edits" | "activity":  # as frequent as jobs
+                case "edits" | "activity":  # These come with every write of a job, so they are skipped first.
                     continue
                 case "states" | "runs":
-                    self._stale(change.name)
+                    self._drop_json(change.name)
                 case "jobs":
-                    self._views.pop(change.name, None)
-                    self._texts.pop(change.name, None)
+                    self._cached_jobs.pop(change.name, None)
+                    self._search_texts.pop(change.name, None)
                     for job in (change.old, change.new):
                         for parent in () if job is None else job.parents:
-                            self._stale(parent)
+                            self._drop_json(parent)
                     if change.old is None or change.new is None:
                         self._names = None
                 case "calendars":
                     self.exclusions = self._read_calendars()
-                    self._views.clear()
+                    self._cached_jobs.clear()
                 case "executors":  # their descriptions say which options are hidden
-                    self._views.clear()
-                    self._texts.clear()
+                    self._cached_jobs.clear()
+                    self._search_texts.clear()
                 case "timezone":
-                    self._views.clear()
+                    self._cached_jobs.clear()
                     self._extras_until = 0
                 case "cursor" if change.old and change.new and change.new.time < change.old.time:
-                    self._views.clear()  # the clock was ahead and has been corrected
+                    self._cached_jobs.clear()  # the clock was ahead and has been corrected
                     self._extras_until = 0
                 case kind if kind in self._extra_kinds:
                     self._extras_until = 0
@@ -223,20 +225,20 @@ class JobJson:
                     continue
             if change.name in self._mirror.dependents:
                 for name in jobs_below(self._mirror, change):
-                    self._stale(name)
+                    self._drop_json(name)
             self._lists.clear()
             self.version += 1
 
     def _read_calendars(self) -> Exclusions:
         return Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
 
-    def _stale(self, name: str) -> None:
-        view = self._views.get(name)
-        if view is not None:
-            view.body = None
+    def _drop_json(self, name: str) -> None:
+        cached = self._cached_jobs.get(name)
+        if cached is not None:
+            cached.body = None
 
 
-def _searched(job: Job) -> str:
+def _build_search_text(job: Job) -> str:
     config = shown_options(job, job).get("executor_config", job.executor_config)
     parts = [job.name, job.displayname, job.owner, config.get("command", ""), config.get("url", "")]
     for table in (job.tags, job.metadata):
@@ -244,7 +246,7 @@ def _searched(job: Job) -> str:
     return "\n".join(parts).lower()
 
 
-async def unhurried(items: Iterable[_Item], at_once: int = _SLICE) -> AsyncIterator[_Item]:
+async def unhurried(items: Iterable[_Item], at_once: int = _ITEMS_PER_TURN) -> AsyncIterator[_Item]:
     """Yield the items, and let other tasks run after each `at_once` of them."""
     for index, item in enumerate(items, 1):
         yield item

@@ -1,4 +1,5 @@
-"""Recognises the requests that need no token because they are pings or ask for the dashboard's files."""
+"""Recognises two kinds of requests that need no token: for the dashboard's files, and pings (reports of external
+runs)."""
 
 from __future__ import annotations
 
@@ -7,20 +8,19 @@ from typing import Final
 from aiohttp import web
 
 PING: Final = "/v1/ping/{key}"
-"""The route that needs no token."""
 SIGNAL: Final = f"{PING}/{{signal}}"
 REVALIDATE: Final = "no-cache"
-_PLACES: Final = frozenset({"/ui", "/dashboard"})
+_DASHBOARD_PATHS: Final = frozenset({"/ui", "/dashboard"})
 
 
 def is_dashboard(request: web.Request) -> bool:
     """Whether a request is for the dashboard's own files, which contain nothing secret."""
     path = request.path
-    return path in _PLACES or path.startswith(("/ui/", "/dashboard/")) or (path == "/" and wants_page(request))
+    return path in _DASHBOARD_PATHS or path.startswith(("/ui/", "/dashboard/")) or (path == "/" and wants_page(request))
 
 
 def wants_page(request: web.Request) -> bool:
-    """Whether the client is a browser, or doesn't say what it takes. Programs say `*/*` or ask for JSON."""
+    """Whether the client accepts HTML, or sends no Accept header. Programs send `*/*` or ask for JSON."""
     return request.method in ("GET", "HEAD") and "text/html" in (request.headers.get("Accept") or "text/html")
 
 
@@ -29,11 +29,16 @@ def redirect(request: web.Request) -> web.Response:
     `/dashboard/` in the addresses of Dkron 1 to 3 names the view."""
     path = request.rel_url.raw_path
     view = path.partition("/dashboard/")[2]
-    place = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
-    return web.Response(status=302, headers={"Location": place, "Cache-Control": REVALIDATE, "Vary": "Accept"})
+    location = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
+    return web.Response(status=302, headers={"Location": location, "Cache-Control": REVALIDATE, "Vary": "Accept"})
 
 
 def is_ping(request: web.Request) -> bool:
     """Whether the request is a ping. It needs no token, and its path is a secret."""
+    return route_pattern(request) in (PING, SIGNAL)
+
+
+def route_pattern(request: web.Request) -> str:
+    """Return the path of the request's route, with placeholders instead of their values."""
     resource = request.match_info.route.resource
-    return resource is not None and resource.canonical in (PING, SIGNAL)
+    return "" if resource is None else resource.canonical

@@ -39,7 +39,7 @@ class InPath:
 
     schema: JsonObject | None = None
     load: Callable[[Context, web.Request, str], object] | None = None
-    """Turns the text into the argument, or raises Problem."""
+    """Turns the text into the argument, or raises HttpError."""
 
 
 def _validate_name(_context: Context, _request: web.Request, name: str) -> str:

@@ -22,7 +22,7 @@ _BOOLEANS: Final = {"true": True, "1": True, "false": False, "0": False}
 _BOOLEAN_SCHEMA: Final = {"type": "boolean"}
 
 
-class Named(NamedTuple):
+class Alias(NamedTuple):
     """Annotates a query parameter whose name can't be the name of its argument, such as `from`."""
 
     name: str
@@ -135,7 +135,7 @@ JobNames = Annotated[
     Sequence[str], InQuery(array_of(STRING, maxItems=MAX_JOBS_IN_QUERY), _limit_jobs, get_repeated, ())
 ]
 QueryTime = Annotated[TimeNs | None, InQuery({**STRING, "format": "date-time"}, _parse_time)]
-SortOrder = Annotated[str, InQuery(enum_of("ASC", "DESC"), _parse_order), Named("_order")]
+SortOrder = Annotated[str, InQuery(enum_of("ASC", "DESC"), _parse_order), Alias("_order")]
 _ENTRIES_STYLE: Final = {"style": "deepObject", "explode": True}
 _ENTRIES: Final = InQuery({"type": "object", "additionalProperties": STRING}, None, _get_entries, (), _ENTRIES_STYLE)
 QueryEntries = Annotated[Sequence[tuple[str, str]], _ENTRIES]
@@ -145,7 +145,8 @@ QueryEntries = Annotated[Sequence[tuple[str, str]], _ENTRIES]
 QueryBoolean = Annotated[bool | None, InQuery(_BOOLEAN_SCHEMA, _parse_boolean)]
 FalseByDefault = Annotated[bool, with_default(InQuery(_BOOLEAN_SCHEMA, _parse_boolean), False)]
 SwitchBoolean = Annotated[bool | None, InQuery(schema_ref("Switch"), _parse_boolean)]
-QueryFlag = Annotated[bool, InQuery(_BOOLEAN_SCHEMA, get=_get_flag, missing=False)]
+FLAG: Final = InQuery(_BOOLEAN_SCHEMA, get=_get_flag, missing=False)
+QueryFlag = Annotated[bool, FLAG]
 SwitchFlag = Annotated[bool, InQuery(schema_ref("Switch"), None, _get_flag, False, {"allowEmptyValue": True})]
 TextFlag = Annotated[bool, InQuery(STRING, None, _get_flag, False, {"allowEmptyValue": True})]
 TakeFlag = Annotated[TextFlag, Doc("Take the object over if a directory on the servers defines it.")]

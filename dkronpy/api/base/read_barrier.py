@@ -19,15 +19,15 @@ from dkronpy.storage.history.contract import History, HistoryError
 log = logging.getLogger(__name__)
 
 WAIT_SECONDS: Final = 1.0
-"""How long a read waits for the history. After that, an answer that lacks the newest runs is better than none."""
+"""After this wait for the history, a response that lacks the newest runs is better than no response."""
 BACKOFF_SECONDS: Final = 5.0
-"""How long no read waits after one has waited in vain, because a request may consist of many reads."""
+"""After a wait has timed out, reads don't wait for this long, because one request may consist of many reads."""
 REMEMBER_SECONDS: Final = 30.0
 """How long a removal is remembered. A server whose history is further behind reports that as a fault."""
 
 
 class ReadBarrier:
-    """Call `wait` after reading the mirror, and before reading the history."""
+    """Delays reads of a history that is behind. Call `wait` after reading the store's mirror."""
 
     def __init__(self, mirror: Mirror, history: History) -> None:
         self._history = history

@@ -15,12 +15,12 @@ from dkronpy.util.files.documents import Number, parse_one
 from dkronpy.util.files.text import FormatError, decoded
 
 MAX_BODY: Final = 1 << 20
-"""The most bytes in a request's body. Restores and imports have their own limits."""
+"""Restores and imports have their own limits."""
 SAFE: Final = frozenset({"GET", "HEAD"})
 """The methods that change nothing."""
 URLENCODED: Final = "application/x-www-form-urlencoded"
 _DECODER: Final = msgspec.json.Decoder(float_hook=Number)
-_ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
+_ESCAPE_PATTERN: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
 """An escape in a JSON string. `half` is a surrogate without its partner."""
 
 
@@ -32,7 +32,7 @@ def subject_of(path: str) -> str:
 async def json_object(request: web.Request) -> dict[str, Any]:
     """Return the decoded body, which must be a JSON object or empty. Ignores the Content-Type.
 
-    Raises Problem 400 or 413."""
+    Raises HttpError 400 or 413."""
     raw = await read_body(request)
     if not raw.strip():
         return {}
@@ -40,14 +40,14 @@ async def json_object(request: web.Request) -> dict[str, Any]:
 
 
 def as_object(body: object) -> dict[str, Any]:
-    """Return a decoded body if it is a JSON object. Raises Problem 400."""
+    """Return a decoded body if it is a JSON object. Raises HttpError 400."""
     if not isinstance(body, dict):
         raise invalid(("", "the body must be a JSON object"))
     return body
 
 
 async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes:
-    """Return the body. `max_bytes` replaces the server's limit. Raises Problem 413."""
+    """Return the body. `max_bytes` replaces the server's limit. Raises HttpError 413."""
     if max_bytes is not None:
         request = request.clone(client_max_size=max_bytes)
     try:
@@ -57,7 +57,7 @@ async def read_body(request: web.Request, max_bytes: int | None = None) -> bytes
 
 
 def decode(raw: bytes) -> Any:
-    """Decode JSON. Numbers keep their text. Raises Problem 400 that says where the JSON is invalid.
+    """Decode JSON. Numbers keep their text. Raises HttpError 400 that says where the JSON is invalid.
 
     The body may be a file that begins with a byte-order mark, also in UTF-16."""
     try:
@@ -74,13 +74,13 @@ def decode(raw: bytes) -> Any:
 
 
 def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
-    """Decode JSON like `decode`, but take what Go takes: text after the object, and broken characters in it. Also
-    return warnings about these, as (field, message)."""
+    """Decode JSON as tolerantly as Dkron does in Go: allow text after the object, and broken characters in it. Also
+    return warnings about these flaws, as (field, message)."""
     try:
         return decode(raw), []
     except Problem as problem:
         text = raw.decode(errors="replace").strip()
-        text = _ESCAPE.sub(lambda escape: "\ufffd" if escape["half"] else escape[0], text)
+        text = _ESCAPE_PATTERN.sub(lambda escape: "\ufffd" if escape["half"] else escape[0], text)
         try:
             end = json.JSONDecoder().raw_decode(text)[1]
             data = _DECODER.decode(text[:end])
@@ -103,22 +103,22 @@ def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
 IF_NONE_MATCH: Final = HttpHeader("If-None-Match", "`*`: only create it, and respond with 412 if it already exists.")
 _IF_MATCH_TEXT: Final = "The ETag that the job had when you read it. If the job has changed since, the response is 412."
 PRECONDITIONS: Final = (HttpHeader("If-Match", _IF_MATCH_TEXT), IF_NONE_MATCH)
-_ENTITY_TAG: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
+_ENTITY_TAG_PATTERN: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
 
 
 def names(header: str, tag: str) -> bool:
     """Whether the header contains the entity tag, or `*`."""
-    return header.strip() == "*" or any(f'{named}"' == tag for named in _ENTITY_TAG.findall(header))
+    return header.strip() == "*" or any(f'{named}"' == tag for named in _ENTITY_TAG_PATTERN.findall(header))
 
 
 def expected_revision(request: web.Request, stored: int) -> int | None:
     """Return the revision that If-Match or If-None-Match requires: 0 if the job must not exist, None if neither is
     given.
 
-    `stored` is the job's current revision, or 0 if it does not exist. Raises Problem 412."""
-    wanted = request.headers.get("If-Match")
-    if wanted is not None:
-        if stored and names(wanted, etag(stored)):
+    `stored` is the job's current revision, or 0 if it does not exist. Raises HttpError 412."""
+    if_match = request.headers.get("If-Match")
+    if if_match is not None:
+        if stored and names(if_match, etag(stored)):
             return stored
         raise Problem(412, "the job has changed since you read it: read it again and use its new ETag")
     if request.headers.get("If-None-Match") == "*":

@@ -12,6 +12,7 @@ from aiohttp import web
 from dkronpy.api.base.describe import TOTAL_COUNT, MediaTypes, schema_ref
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.writers.external_runs import PingNotFound
+from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound
 from dkronpy.storage.catalog.writing import (
     CannotStart,
     EditConflict,
@@ -30,7 +31,7 @@ from dkronpy.storage.store.contract import OutcomeUnknown, StoreError, StoreFull
 # ---- JSON responses. `?pretty` indents them by four spaces.
 
 encode: Final = msgspec.json.Encoder().encode
-_JSON: Final = {"Content-Type": "application/json; charset=utf-8"}
+_JSON_HEADERS: Final = {"Content-Type": "application/json; charset=utf-8"}
 _Value = TypeVar("_Value")
 
 
@@ -54,7 +55,8 @@ def answer_bytes(
     """Return a response with `body`, which is already encoded as JSON."""
     if "?" in request.raw_path and "pretty" in request.query:
         body = msgspec.json.format(body, indent=4)
-    return JsonResponse(body=body, status=status, headers=_JSON if headers is None else {**_JSON, **headers})
+    headers = _JSON_HEADERS if headers is None else {**_JSON_HEADERS, **headers}
+    return JsonResponse(body=body, status=status, headers=headers)
 
 
 # ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.
@@ -94,17 +96,17 @@ class Problem(Exception):
         super().__init__(detail)
         self.status = status
         self.detail = detail
-        self.errors = [FieldError(_printable(field), _printable(message)) for field, message in errors]
+        self.errors = [FieldError(_sanitize(field), _sanitize(message)) for field, message in errors]
         self.headers = headers
 
     def response(self) -> web.Response:
-        document = ProblemShape(HTTPStatus(self.status).phrase, self.status, _printable(self.detail), self.errors)
+        document = ProblemShape(HTTPStatus(self.status).phrase, self.status, _sanitize(self.detail), self.errors)
         return web.Response(
             body=msgspec.json.encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON
         )
 
 
-def _printable(text: str) -> str:
+def _sanitize(text: str) -> str:
     """Replace lone surrogates, which stand for bytes of a request that are not UTF-8. JSON can't hold them."""
     return text.encode("utf-8", "replace").decode()
 
@@ -115,7 +117,7 @@ def invalid(*errors: tuple[str, str]) -> Problem:
 
 
 def parse_field(field: str, parse: Callable[[Any], _Value], value: object) -> _Value:
-    """Return `parse(value)`. A ValueError becomes Problem 400 for this field."""
+    """Return `parse(value)`. A ValueError becomes HttpError 400 for this field."""
     try:
         return parse(value)
     except ValueError as error:
@@ -131,19 +133,29 @@ def no_execution(execution: str, job: str = "") -> Problem:
     return Problem(404, f"{where} no execution {execution[:200]!r}")
 
 
+def unauthorized(detail: str) -> Problem:
+    return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron"'})
+
+
+def retry_later(detail: str, status: int = 503) -> Problem:
+    return Problem(status, detail, headers={"Retry-After": "1"})
+
+
 EXPECTED: Final = (Problem, SpecError, JobError, StoreError, HistoryError)
-"""The exceptions that handlers raise on purpose. `problem` turns them into responses."""
+"""The exceptions that handlers raise on purpose. `to_problem` turns them into responses."""
 
 
 def problem(error: Exception) -> Problem:
-    """Return the problem to respond with for one of the `EXPECTED` errors."""
+    """Return the problem to respond with for one of the `EXPECTED_ERRORS`."""
     match error:
         case Problem():
             return error
         case SpecError():
             return Problem(400, str(error), error.errors)
-        case JobNotFound() | PingNotFound():
+        case JobNotFound() | PingNotFound() | LinkNotFound():
             return Problem(404, str(error))
+        case LinkExpired():
+            return Problem(410, str(error))
         case HasDependents() | NameTaken() | Owned() | RunsHere() | CannotStart() | WrongSide() | NotBroken():
             return Problem(409, str(error), [(error.field, str(error))])
         case EditConflict():
@@ -164,13 +176,8 @@ def problem(error: Exception) -> Problem:
                 f"the store did not answer, so the change may have been written: read before you retry ({error})",
             )
         case StoreError():
-            return Problem(
-                503, f"the store is unavailable and nothing was written: try again ({error})", headers=_RETRY
-            )
+            return retry_later(f"the store is unavailable and nothing was written: try again ({error})")
         case HistoryError():
-            return Problem(503, f"the run history is unavailable: try again ({error})", headers=_RETRY)
+            return retry_later(f"the run history is unavailable: try again ({error})")
         case _:
             raise TypeError(f"not an expected error: {error!r}")
-
-
-_RETRY: Final = {"Retry-After": "1"}

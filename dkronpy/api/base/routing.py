@@ -18,11 +18,11 @@ from aiohttp import web
 from aiohttp.typedefs import Handler
 
 from dkronpy.api.base.access import needs
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import Context, ContextUser
 from dkronpy.api.base.describe import Doc, HttpHeader
 from dkronpy.api.base.idempotency import once
 from dkronpy.api.base.parameters import InBody, InPath
-from dkronpy.api.base.query import InQuery, Named
+from dkronpy.api.base.query import Alias, InQuery
 from dkronpy.api.base.responses import JsonResponse, answer, parse_field
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import Deed
@@ -87,7 +87,7 @@ def inspect_arguments(target: Callable[..., object], path: str = "") -> Iterator
         parts: tuple[Any, ...] = get_args(hint) or (hint,)
         value_type, *annotations = parts
         notes: dict[type, Any] = {type(note): note for note in annotations}
-        key: str = next(placeholders, "") if InPath in notes else notes.get(Named, Named(name)).name
+        key: str = next(placeholders, "") if InPath in notes else notes.get(Alias, Alias(name)).name
         if key:  # A handler with several routes may have an argument that only some of its paths fill.
             source = notes.get(InPath) or notes.get(InQuery) or notes.get(InBody)
             text: str = notes.get(Doc, Doc("")).text
@@ -176,17 +176,5 @@ class Resource:
                 return lambda request: argument.value_type(**{name: read(request) for name, read in fields.items()})
 
 
-@dataclass
-class ContextResource(Resource):
+class ContextResource(ContextUser, Resource):
     """A resource that uses the server's services. A subclass that needs more is a dataclass with further fields."""
-
-    _context: Context
-
-    def __post_init__(self) -> None:
-        self._services = services = self._context.services
-        self._mirror = services.mirror
-        self._catalog = services.catalog
-        self._auditor = services.catalog.auditor
-        self._cluster = services.cluster
-        self._settings = services.settings
-        self._now = services.now

@@ -1,9 +1,9 @@
-"""The answers that several routes share, and the types of their fields. Jobs, executions and members have Dkron's
-fields in Dkron's order, followed by our own.
+"""The response objects that several routes share, and the types of their fields. Jobs, executions and members have
+Dkron's fields in Dkron's order, followed by dkronpy's own.
 
-Each answer is declared once, as a struct `NameShape` here or beside its route. `.ci/shapes.py` writes the schema `Name`
-in openapi.yaml and the client's type from it, so its docstring and those of its fields are for users. A field that may
-be `UNSET` is optional."""
+Each object is declared once, as a struct `NameSchema` here or beside its route. From it, `.ci/shapes.py` writes the
+schema `Name` in openapi.yaml and the client's type, so the docstrings of the struct and its fields are for users. A
+field that may be `UNSET` is optional."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.document import written_fields
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.history.contract import StoredOutput
 
-# ---- The types of fields. One with a `title` has a schema of its own.
+# ---- The types of fields. A type with a `title` gets a named schema in openapi.yaml.
 
 
 def one_of(*values: str, title: str | None = None) -> msgspec.Meta:
@@ -59,32 +60,34 @@ JobProblem = Annotated[Problem, one_of(*(each for each in Problem if each not in
 Availability = Literal["ok", "unavailable"]
 
 
-def time_or_null(ns: int | None) -> str | None:
+def time_or_null(ns: TimeNs | None) -> str | None:
     """Return the time as RFC 3339 text; null for None and 0."""
     return rfc3339(ns) if ns else None
 
 
-def seconds_or_null(ns: int | None) -> float | None:
+def seconds_or_null(ns: DurationNs | None) -> float | None:
     """Return a duration in seconds, to the millisecond."""
     return None if ns is None else round(ns / 1e9, 3)
 
 
 # ---- Jobs. The fields of their definition are declared by `Job`.
 
-_FIRST: Final = (
+_FIRST_FIELDS: Final = (
     "id", "name", "displayname", "timezone", "schedule", "owner", "owner_email", "success_count", "error_count",
     "last_success", "last_error", "disabled", "tags", "metadata", "retries", "dependent_jobs", "parent_job",
     "processors", "concurrency", "executor", "executor_config", "status", "check", "next", "ephemeral", "starts_at",
     "expires_at", "depends_on",
 )  # fmt: skip
-"""Dkron's fields in Dkron's order, followed by our oldest ones."""
-_LAST: Final = (
+"""Dkron's fields in Dkron's order, followed by the first fields that dkronpy added."""
+_LAST_FIELDS: Final = (
     "source", "removed_from", "created_at", "updated_at", "running", "waiting", "missed_count", "last_missed",
     "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage",
 )  # fmt: skip
-JOB_FIELDS: Final = tuple(dict.fromkeys((*_FIRST, *(field.name for field in written_fields(Job)), *_LAST)))
+JOB_FIELDS: Final = tuple(
+    dict.fromkeys((*_FIRST_FIELDS, *(field.name for field in written_fields(Job)), *_LAST_FIELDS))
+)
 """The fields of a job in the API, in order. New fields of `Job` come after the older ones."""
-_IN_ORDER: Final = dict.fromkeys(JOB_FIELDS)
+_JOB_KEY_ORDER: Final = dict.fromkeys(JOB_FIELDS)
 
 
 class JobOutageShape(msgspec.Struct, frozen=True, gc=False):
@@ -97,7 +100,7 @@ class JobOutageShape(msgspec.Struct, frozen=True, gc=False):
 
 
 class JobStateShape(TypedDict):
-    """What a job shows besides its record. This is a dictionary because it is merged with the definition."""
+    """The fields of a job besides its definition. They are a dictionary because they are merged with the definition."""
 
     id: str
     success_count: Int64
@@ -113,7 +116,7 @@ class JobStateShape(TypedDict):
     running: int
     """Executions that have not ended."""
     waiting: int
-    """How many of those wait for their turn or for a node."""
+    """How many of the `running` executions wait for their turn or for a node."""
     missed_count: Int64
     """Runs that should have started but could not: there was no node for them, or it was too late."""
     last_missed: Timestamp | None
@@ -122,9 +125,9 @@ class JobStateShape(TypedDict):
     flapping: bool
     """Whether it keeps failing and recovering."""
     silenced: bool
-    """Whether a silence holds back its messages to all channels now, also because somebody has taken its failure."""
+    """Whether a silence or an acknowledgement holds back the job's notifications to all channels now."""
     taken_by: str
-    """Who has taken its failure; empty if nobody has."""
+    """Who has acknowledged the job's failure; empty if nobody has."""
     blocked_by: list[str]
     """The broken ancestors that keep it from running."""
     outage: JobOutageShape | None
@@ -136,14 +139,15 @@ def job_shape(
     state: JobState,
     *,
     children: Iterable[str],
-    next: int | None,
+    next: TimeNs | None,
     running: int,
     waiting: int,
     blocked_by: Iterable[str] = (),
 ) -> dict[str, Any]:
-    """Return a job with its state. `next` is in ns. `running` counts the executions that have not ended; `waiting`
-    counts those of them that wait for their turn or for a node."""
-    outage = None if state.outage is None or state.outage.ended else state.outage
+    """Return a job with its state as a JSON object. `JobStateSchema` explains the arguments."""
+    outage = None
+    if state.outage is not None and not state.outage.ended:
+        outage = JobOutageShape(state.outage.problem, rfc3339(state.outage.since), state.outage.blocked_by != "")
     current: JobStateShape = {
         "id": job.name,
         "success_count": state.success_count,
@@ -162,15 +166,13 @@ def job_shape(
         "last_missed": time_or_null(state.last_missed),
         "usual_seconds": seconds_or_null(usual_duration(state)),
         "flapping": state.flaps,
-        "silenced": False,  # this and the next are set by `Hooks.job_fields`
+        "silenced": False,  # this and the next are set by `ApiHooks.job_fields`
         "taken_by": "",
         "blocked_by": sorted(blocked_by),
-        "outage": None
-        if outage is None
-        else JobOutageShape(outage.problem, rfc3339(outage.since), outage.blocked_by != ""),
+        "outage": outage,
     }
     return {
-        **_IN_ORDER,
+        **_JOB_KEY_ORDER,
         **job.document(),
         **current,
         "tags": job.tags or None,
@@ -210,7 +212,7 @@ def parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunShape]:
 
 
 class DeclinedShape(msgspec.Struct, frozen=True, gc=False):
-    """A node that had an order and never started it, and why."""
+    """A node that was told to start an execution but did not, and why."""
 
     node: str
     reason: str
@@ -237,8 +239,8 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     """When it should have started."""
     decided_at: Timestamp | None
     not_before: Timestamp | None
-    """When a retry is due. For a run that has waited: when its order was sent. For a run that waits for a node: until
-    when."""
+    """When a retry is due. For a run that has waited: when it was sent to its node. For a run that waits for a node:
+    when it gives up."""
     waited_for: str
     """Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty."""
     reason: Annotated[str, one_of("", *Reason)]
@@ -262,7 +264,7 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     output_size: int
     """Bytes written in total. Not all of them may be kept."""
     output_sha256: str
-    """Of all bytes written."""
+    """The SHA-256 of all bytes written."""
     cpu_seconds: float | None
     """Processor time of its processes; null if unknown."""
     max_memory: Int64 | None
@@ -302,16 +304,18 @@ ExecutionRecord = Annotated[ExecutionShape, msgspec.Meta(title="ExecutionRecord"
 
 
 def execution_shape(execution: Execution, output: StoredOutput | None, *, with_output: bool = True) -> ExecutionShape:
-    """Return an execution. `output` is the part of the output to include; None if nothing is stored."""
+    """Return an execution for a response. `output` is the part of the output to include, or None if nothing is
+    stored."""
     origin, obstacle = execution.origin or _NO_ORIGIN, execution.obstacle
     earlier = obstacle and (obstacle.in_flight or obstacle.ahead)
+    text = text_of(output) if output else ""
     return ExecutionShape(
         id=execution.id,
         job_name=execution.job,
         started_at=time_or_null(execution.started),
         finished_at=time_or_null(execution.finished),
         success=execution.success,
-        output=(text_of(output) if output else "") if with_output else UNSET,
+        output=text if with_output else UNSET,
         node_name=execution.node,
         group=execution.group,
         run_id=str(execution.group),
@@ -354,7 +358,7 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
 
 
 def without_output(shape: ExecutionShape) -> ExecutionShape:
-    """Return an execution that was made without output as those see it who may not see what it wrote or returned."""
+    """Remove the output's digest and the return data, for a caller who may not see the execution's output."""
     return msgspec.structs.replace(shape, output_sha256="", return_data=None)
 
 
@@ -370,12 +374,13 @@ def text_of(output: StoredOutput) -> str:
     return data.decode("utf-8", "replace")
 
 
-# ---- The part of an explanation that says who was told of a job's trouble.
+# ---- The part of an explanation that says who was notified of a job's failure.
 
 
 class Hearing(StrEnum):
-    """What a receiver has heard of a job's trouble. `knew`: from an earlier message. `waiting`: the message is not due
-    yet, or is held back. `not_told`: a rule or the job's definition says so. `unknown`: the records don't say."""
+    """Whether a receiver was notified of a job's failure. `knew`: by an earlier message. `waiting`: the message is not
+    due yet, or is held back. `not_told`: a rule or the job's definition prevents it. `unknown`: the records don't
+    say."""
 
     TOLD = "told"
     KNEW = "knew"
@@ -387,7 +392,7 @@ class Hearing(StrEnum):
 
 
 class ToldReceiverShape(msgspec.Struct, frozen=True):
-    """What one receiver has heard of a job's trouble, and why."""
+    """Whether one receiver was notified of a job's failure, and why."""
 
     channel: str
     """A channel or `owner`. Empty if the explanation holds for everybody."""
@@ -403,14 +408,14 @@ class ToldShape(msgspec.Struct, frozen=True):
     run_id: str
     """Empty if the job is blocked."""
     about: str
-    """The trouble in a few words."""
+    """The failure in a few words."""
     receivers: list[ToldReceiverShape]
 
 
 # ---- Members of the cluster, and its pause.
 
 
-class MemberShape(msgspec.Struct, frozen=True, gc=False):
+class MemberShape(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """A node, with serf's key names and protocol numbers."""
 
     id: str
@@ -419,12 +424,12 @@ class MemberShape(msgspec.Struct, frozen=True, gc=False):
     Port: int
     Tags: dict[str, str]
     Status: Annotated[int, msgspec.Meta(ge=min(MemberStatus).value, le=max(MemberStatus).value)]
-    ProtocolMin: int
-    ProtocolMax: int
-    ProtocolCur: int
-    DelegateMin: int
-    DelegateMax: int
-    DelegateCur: int
+    ProtocolMin: int = 1
+    ProtocolMax: int = 5
+    ProtocolCur: int = 2
+    DelegateMin: int = 2
+    DelegateMax: int = 5
+    DelegateCur: int = 4
     statusText: StatusText
     drained: DrainShape | None
     """When and by whom it was drained; null if it is not drained."""
@@ -469,12 +474,6 @@ def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
         Port=member.port,
         Tags=member.tags,
         Status=member.status.value,
-        ProtocolMin=1,
-        ProtocolMax=5,
-        ProtocolCur=2,
-        DelegateMin=2,
-        DelegateMax=5,
-        DelegateCur=4,
         statusText=member.status.name.lower(),
         drained=drain_shape(drain),
         limits=limits_shape(member.limits),
@@ -507,7 +506,7 @@ class PauseShape(msgspec.Struct, frozen=True):
     skipped_jobs: int | UnsetType = UNSET
     """When a pause ends: how many jobs would have run during it, if any. Their fires are not caught up."""
     skipped: list[SkippedJobShape] | UnsetType = UNSET
-    """Up to 1,000 of those: first the urgent ones, then those that have no further fire."""
+    """Up to 1,000 of the skipped jobs: first the urgent jobs, then the jobs that have no further fire."""
 
 
 def pause_shape(pause: Pause | None, *, standby: bool = False) -> PauseShape:

@@ -1,4 +1,4 @@
-"""Server-sent events: open streams, keep-alives and shutdown."""
+"""Sends server-sent events, keeps idle streams alive, and ends all streams at shutdown."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from dkronpy.api.base.responses import Problem
 log = logging.getLogger(__name__)
 
 KEEP_ALIVE: Final = 5.0
-"""After this many seconds without an event, a comment is sent to keep the connection open in clients and proxies. As
-often, the stream checks whether its client may still read it."""
+"""After this time without an event, a comment keeps the connection open in clients and proxies. A stream also checks at
+this interval whether its client may still read it."""
 MAX_STREAMS: Final = 200
 MAX_WAITING: Final = 8 << 20
-"""How many bytes may be queued for a client before it is disconnected."""
+"""A client is disconnected when more than this is queued for it."""
 _HEADERS: Final = {"Content-Type": "text/event-stream", "Cache-Control": "no-store", "X-Accel-Buffering": "no"}
 
 
@@ -38,19 +38,19 @@ class Stream:
         self._request = request
         self._response = response
         self._admits = admits
-        self._checked = time.monotonic()
-        self._waiting: list[bytes] = []
-        self._size = 0
+        self._last_access_check = time.monotonic()
+        self._queue: list[bytes] = []
+        self._queued_bytes = 0
         self._wake = asyncio.Event()
         self._ended = False
 
     def put(self, event: bytes) -> None:
-        """Queue an event made by `sent_event`."""
+        """Queue an event from `encode_event`."""
         if self._ended:
             return
-        self._waiting.append(event)
-        self._size += len(event)
-        if self._size > MAX_WAITING:
+        self._queue.append(event)
+        self._queued_bytes += len(event)
+        if self._queued_bytes > MAX_WAITING:
             log.warning("disconnected a client that reads events too slowly", extra={"peer": self._request.remote})
             self.end()
             if self._request.transport is not None:
@@ -65,9 +65,9 @@ class Stream:
     async def run(self) -> None:
         """Write queued events until the stream ends."""
         while await self.wait(self._wake):
-            chunk = b"".join(self._waiting)
-            self._waiting.clear()
-            self._size = 0
+            chunk = b"".join(self._queue)
+            self._queue.clear()
+            self._queued_bytes = 0
             await self.write(chunk)
 
     async def write(self, events: bytes) -> None:
@@ -76,8 +76,9 @@ class Stream:
             await self._response.write(events)
 
     async def wait(self, event: asyncio.Event) -> bool:
-        """Wait until `event` is set, at most `KEEP_ALIVE` s, and clear it. Returns False if the stream must end, also
-        because the client may no longer do what it could when it connected."""
+        """Wait until `event` is set or a keep-alive is due, and clear the event. Return False if the stream must end,
+        for example because the client's roles have changed."""
+        # `end` has to wake whichever event is being awaited.
         self._wake = event
         if not self._ended:
             try:
@@ -90,15 +91,15 @@ class Stream:
 
     def _is_admitted(self) -> bool:
         now = time.monotonic()
-        if now - self._checked < KEEP_ALIVE:
+        if now - self._last_access_check < KEEP_ALIVE:
             return True
-        self._checked = now
+        self._last_access_check = now
         return self._admits(self._request)
 
 
 class Streams:
     """All open streams of a node. `admits` says whether the sender of a request may still read its stream, and
-    `add_headers` adds those of every response."""
+    `add_headers` adds the headers that every response has."""
 
     def __init__(
         self, admits: Callable[[web.Request], bool], add_headers: Callable[[web.Request, web.StreamResponse], None]
@@ -120,7 +121,7 @@ class Streams:
     async def serve(self, request: web.Request, writer: Callable[[Stream], Awaitable[None]]) -> web.StreamResponse:
         """Stream the events that `writer` writes, until it returns or the client disconnects.
 
-        Raises Problem 503 if too many streams are open."""
+        Raises HttpError 503 if too many streams are open."""
         if len(self._open) >= MAX_STREAMS:
             raise Problem(503, f"{MAX_STREAMS} event streams are already open: close some of them")
         response = web.StreamResponse(headers=_HEADERS)

@@ -1,4 +1,4 @@
-"""What a caller may see and use besides jobs: channels, concurrency groups and nodes."""
+"""Decides which channels, concurrency groups and nodes a caller may see and use. `access.py` does that for jobs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 
 class Surroundings:
-    """Holds for one answer: it does not follow changes. Callers who see all jobs see everything."""
+    """One caller's view of the objects that jobs use. It caches its results, so create a new one for each response."""
 
     def __init__(
         self, visibility: Visibility, mirror: Mirror, members: Callable[[], Sequence[Member]], attracted: Attracted
@@ -26,18 +26,18 @@ class Surroundings:
         self._roles = visibility.access.roles
         self._mirror = mirror
         self._members = members
-        self._attracted = attracted
+        self._channels_by_rule = attracted
 
     @cached_property
     def _teams(self) -> Teams:
         return Teams(stored.value for stored in self._mirror.roles.values())
 
     def refusals(self, old: Job | None, new: Job) -> Sequence[Refusal]:
-        """Return why the caller may not write this version of a job: what it does, or what it uses."""
+        """Return why the caller's roles forbid this version of a job: for its options, its channels or its groups."""
         access = self._visibility.access
         if access.allows_all(Need.EDIT_ALL):
             return ()
-        return refusals(access, old, new) or self._teams.refusals(access, old, new, self._attracted)
+        return refusals(access, old, new) or self._teams.refusals(access, old, new, self._channels_by_rule)
 
     # ---- channels
 
@@ -46,13 +46,15 @@ class Surroundings:
         return self._unlimited or any(self._teams.may_notify(role, name) for role in self._roles)
 
     def possible_channels(self, existing: Container[str]) -> Container[str]:
-        """Return the channels that may exist, as far as the caller can know."""
-        return existing if self._unlimited else _Possible(existing, self.sees_channel)
+        """Return the existing channels plus all hidden names, so that no error reveals whether a hidden channel
+        exists."""
+        return existing if self._unlimited else _PossibleChannels(existing, self.sees_channel)
 
     # ---- concurrency groups
 
     def sees_group(self, name: str) -> bool:
-        """Whether the caller may know about a group of this name. That includes those in which their jobs wait."""
+        """Whether the caller may know about a group of this name: their roles allow it, or one of their jobs names
+        it."""
         return (
             self._unlimited
             or any(self._teams.may_join(role, name) for role in self._roles)
@@ -76,17 +78,15 @@ class Surroundings:
     def sees_node(self, name: str) -> bool:
         return self._unlimited or any(member.name == name for member in self.members)
 
-    # ---- what names them
-
     def sees_reference(self, reference: Reference) -> bool:
-        """Whether the caller may know if this exists."""
+        """Whether the caller may know if the secret, channel or other object that a job refers to exists."""
         if reference.kind == "secret":
             return self._visibility.access.allows(Need.VIEW, reference.name)
         return reference.kind != "channel" or self.sees_channel(reference.name)
 
 
 @dataclass(frozen=True, slots=True)
-class _Possible:
+class _PossibleChannels:
     existing: Container[str]
     sees: Callable[[str], bool]
 

@@ -1,4 +1,4 @@
-"""Does long computations in short turns, so that other tasks go on."""
+"""Runs long computations on the event loop in short slices, so that other tasks are not blocked."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import Final, TypeVar
 
 from dkronpy.util.work import Work
 
-_TURN: Final = 0.003
-"""How many seconds to work before other tasks get a turn."""
+_SLICE_SECONDS: Final = 0.003
 _Result = TypeVar("_Result")
 
 
 class Turns:
-    """Requests that share this take turns, so many of them delay other tasks no more than one does."""
+    """Requests that share a slicer take turns, so many requests delay other tasks no more than one does."""
 
     def __init__(self) -> None:
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def done(self, work: Work[_Result]) -> _Result:
+        """Run a generator, which yields wherever it may be interrupted, and return its result."""
         while True:
-            async with self._turn:
-                until = time.monotonic() + _TURN
+            async with self._lock:
+                until = time.monotonic() + _SLICE_SECONDS
                 try:
                     while time.monotonic() < until:
                         next(work)

@@ -22,9 +22,9 @@ class MemoryShape(msgspec.Struct, frozen=True):
     Alloc: int
     """The resident bytes."""
     HeapAlloc: int
-    """The same."""
+    """The same as `Alloc`."""
     Sys: int
-    """The same."""
+    """The same as `Alloc`."""
     NumGC: int
     """How often garbage was collected."""
     PauseNs: list[int]
@@ -50,12 +50,12 @@ class ExpvarRoutes(ContextResource, tag="cluster"):
         """The variables that Dkron publishes by Go's expvar, for monitors that read them."""
         leads = self._cluster.leading()
         jobs = self._context.jobs(request) if leads else []
-        entries = {stored.value.name: line async for stored in unhurried(jobs) if (line := _entry(stored.value))}
+        entries = {stored.value.name: line async for stored in unhurried(jobs) if (line := _format_entry(stored.value))}
         node = self._settings().node_name
-        return DebugVariablesShape([sys.argv[0], "agent"], entries, _memory(), node, int(leads))
+        return DebugVariablesShape([sys.argv[0], "agent"], entries, _measure_memory(), node, int(leads))
 
 
-def _entry(job: Job) -> str:
+def _format_entry(job: Job) -> str:
     """Return a job's line as Dkron writes it; "" if it is disabled, is a shadow or has no schedule."""
     schedules = "; ".join(text for text in (job.schedule, *(entry.schedule for entry in job.schedules)) if text)
     if job.disabled or job.shadow or not schedules:
@@ -64,7 +64,7 @@ def _entry(job: Job) -> str:
     return f"Job: {job.name}, scheduled at: {schedules}, tags:map[{tags}]"
 
 
-def _memory() -> MemoryShape:
+def _measure_memory() -> MemoryShape:
     resident = int(Path("/proc/self/statm").read_text().split()[1]) * mmap.PAGESIZE
     collections = sum(generation["collections"] for generation in gc.get_stats())
     return MemoryShape(resident, resident, resident, collections, [])

@@ -48,44 +48,45 @@ class NoPlace(Exception):
     """This machine has no free ports for another node."""
 
 
-# ---- Which settings a new node gets. It gets every one that is not listed here, unless it has its default.
+# ---- A new server gets every setting that differs from its default, except the computed and the per-node settings.
 
-_PLACE: Final = frozenset(
+_COMPUTED_SETTINGS: Final = frozenset(
     [
         *("server", "encrypt", "data-dir", "bind-addr", "advertise-addr", "advertise-rpc-port"),
         *("join", "retry-join", "bootstrap-expect"),
     ]
 )
 """Settings that are worked out for each command line."""
-_OWN: Final = frozenset(
+_PER_NODE_SETTINGS: Final = frozenset(
     [
         *("node-name", "tags", "region", "datacenter", "http-addr", "rpc-port", "etcd", "etcd-port"),
         *("job-dir", "job-dir-remove", "trigger-dir", "log-level", "log-format"),
     ]
 )
-"""Settings that describe one node."""
-_OF_AGENTS: Final = frozenset(
+_AGENT_SETTINGS: Final = frozenset(
     [
         *("profile", "allow-unencrypted", "allow-su", "allow-executors", "allow-commands"),
         *("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional"),
     ]
 )
-"""All that a node which only runs jobs gets."""
-_CERTIFICATES: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
+"""The only settings that a node gets if it is not a server."""
+_CERTIFICATE_SETTINGS: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
 """Files of which each node has its own."""
-_USER_PASSWORD: Final = re.compile(r"(://[^/:@]*):[^/]*@")
-_SECRET_OPTION: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
-_FILE_OPTION: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
-_LOOPBACK: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
-_TRIES: Final = 100
+_PASSWORD_PATTERN: Final = re.compile(r"(://[^/:@]*):[^/]*@")
+_SECRET_PATTERN: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
+_FILE_OPTION_PATTERN: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
+_LOOPBACK_PATTERN: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
+_MAX_LOCAL_NODES: Final = 100
 
 
 def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent: bool) -> JoinCommandShape:
-    """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` are those of one of the servers,
-    and `key` is the cluster's, in base64, or empty. Raises NoPlace."""
+    """Return how to start a server, or an `agent`, that joins the `nodes`. `settings` belong to this server, and `key`
+    is the cluster's gossip key in base64, or empty. Raises NoFreePortsError."""
     same_machine = settings.advertise_addr.loopback
-    names = _OF_AGENTS if agent else KEYS.keys() - _PLACE - _OWN - ({"history"} if settings.history_file else set())
-    shared = _Changed(settings, [name for name in KEYS if name in names])
+    names = _AGENT_SETTINGS if agent else KEYS.keys() - _COMPUTED_SETTINGS - _PER_NODE_SETTINGS
+    if settings.history_file:
+        names = names - {"history"}
+    shared = _SettingFlags(settings, [name for name in KEYS if name in names])
     arguments = ["agent", *([] if agent else ["--server"])]
     for node in nodes:
         if node.alive and node.tags.get("dkron_server") == "true":
@@ -94,20 +95,22 @@ def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent
         arguments.append("--bootstrap-expect=2")  # so that it never starts a cluster of its own
     notes = [*shared.withheld_note()]
     if same_machine:
-        arguments += _beside(settings, nodes, agent=agent)
+        arguments += _local_node_flags(settings, nodes, agent=agent)
     else:
-        arguments += _elsewhere(settings, agent=agent)
-        notes += [*shared.machine_notes(), *_advice(settings, agent=agent)]
+        arguments += _remote_node_flags(settings, agent=agent)
+        notes += [*shared.machine_notes(), *_remote_node_notes(settings, agent=agent)]
     if not agent and settings.backend is Backend.EMBEDDED:
         notes.append(f"Every server, this one too, needs the program etcd: {INSTALL}")
-    if tags := shlex.join(_Changed(settings, ["tags"]).arguments):
+    if tags := shlex.join(_SettingFlags(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
     command = CommandLineShape({KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)
-    return JoinCommandShape(command, same_machine, notes, _restart(settings, key) if same_machine else msgspec.UNSET)
+    return JoinCommandShape(
+        command, same_machine, notes, _restart_command(settings, key) if same_machine else msgspec.UNSET
+    )
 
 
-class _Changed:
-    """Those of the named settings that don't have their default."""
+class _SettingFlags:
+    """The flags for the named settings that differ from their defaults, with notes on what flags can't carry."""
 
     def __init__(self, settings: Settings, names: Sequence[str]) -> None:
         self.arguments: list[str] = []
@@ -122,6 +125,7 @@ class _Changed:
             field, value = Settings.model_fields[attribute], getattr(settings, attribute)
             if value == field.get_default(call_default_factory=True, validated_data=vars(settings)):
                 continue
+            # Secret settings are declared with `repr=False`. The history's URL can be shown without its password.
             if (field.repr or name == "history") and KEYS[name].kind is not ValueKind.TEXT:
                 self._add(KEYS[name], value)
             else:
@@ -131,23 +135,23 @@ class _Changed:
         if value is True:
             self.arguments.append(f"--{key.flag}")
             return
-        for text in _texts(key, value):
+        for text in _format_values(key, value):
             if isinstance(value, Path):
-                (self._certificates if key.name in _CERTIFICATES else self._files).append(text)
+                (self._certificates if key.name in _CERTIFICATE_SETTINGS else self._files).append(text)
             elif key.name in ("history", "backend-machine"):
-                text = self._public(key, text)
+                text = self._strip_passwords(key, text)
             self.arguments += [f"--{key.flag}", text]
 
-    def _public(self, key: Key, address: str) -> str:
-        """Return the address of a database or a store without its passwords, and note what it refers to."""
-        without_password = _USER_PASSWORD.sub(r"\1@", address)
-        public = _SECRET_OPTION.sub("", without_password).rstrip("?&")
+    def _strip_passwords(self, key: Key, address: str) -> str:
+        """Return the address of a database or a store without its passwords, and record its files and local hosts."""
+        without_password = _PASSWORD_PATTERN.sub(r"\1@", address)
+        public = _SECRET_PATTERN.sub("", without_password).rstrip("?&")
         if public != without_password or (public != address and key.name != "history"):
             self._withheld.append(f"the passwords in --{key.flag}")
         elif public != address:
             self._withheld.append(KEYS["history-password"].variable)
-        self._files += _FILE_OPTION.findall(public)
-        if _LOOPBACK.search(public):
+        self._files += _FILE_OPTION_PATTERN.findall(public)
+        if _LOOPBACK_PATTERN.search(public):
             self._local.append(f"--{key.flag} {public}")
         return public
 
@@ -165,7 +169,7 @@ class _Changed:
             yield f"Write addresses that the new machine reaches in place of: {', '.join(self._local)}"
 
 
-def _texts(key: Key, value: Any) -> list[str]:
+def _format_values(key: Key, value: Any) -> list[str]:
     """Return a setting as users write it: one text for each time that its flag is given."""
     if value is None or value in ((), NO_LIMIT):
         return ["none"]
@@ -181,23 +185,23 @@ def _texts(key: Key, value: Any) -> list[str]:
 # ---- A node on another machine.
 
 
-def _elsewhere(settings: Settings, *, agent: bool) -> list[str]:
+def _remote_node_flags(settings: Settings, *, agent: bool) -> list[str]:
     """Return where the node listens: at the same ports as this server, for which the firewalls are open."""
-    arguments = ["--bind-addr", str(_everywhere(settings.advertise_addr.host, settings.bind_port or GOSSIP_PORT))]
+    arguments = ["--bind-addr", str(_any_address(settings.advertise_addr.host, settings.bind_port or GOSSIP_PORT))]
     if settings.rpc_port not in (0, RPC_PORT):
         arguments += ["--rpc-port", str(settings.rpc_port)]
-    http = settings.http_addr if settings.http_addr.loopback else _everywhere(settings.http_host, settings.http_port)
+    http = settings.http_addr if settings.http_addr.loopback else _any_address(settings.http_host, settings.http_port)
     if not agent and http != Address("127.0.0.1", HTTP_PORT):
         arguments += ["--http-addr", str(http)]
     return arguments
 
 
-def _everywhere(host: str, port: int) -> Address:
+def _any_address(host: str, port: int) -> Address:
     """Return the address of all interfaces in the family of a host."""
     return Address(EVERYWHERE if ":" in host else ALL_IPV4, port)
 
 
-def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
+def _remote_node_notes(settings: Settings, *, agent: bool) -> Iterator[str]:
     ports = [f"{settings.bind_port or GOSSIP_PORT} (TCP and UDP)", str(settings.rpc_port or RPC_PORT)]
     if not agent and settings.backend is Backend.EMBEDDED:
         ports.append(str(settings.etcd_port))
@@ -210,10 +214,11 @@ def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
 # ---- A cluster that only listens on loopback.
 
 
-def _beside(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list[str]:
-    """Return a name, ports and a data directory that are free on this machine. Raises NoPlace."""
+def _local_node_flags(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list[str]:
+    """Return the flags for a name, ports and a data directory that are free on this machine. Raises
+    NoFreePortsError."""
     taken = {node.name for node in nodes}
-    for number in range(2, _TRIES):
+    for number in range(2, _MAX_LOCAL_NODES):
         name, data_dir = f"{settings.node_name[:120]}-{number}", Path(f"{settings.data_dir.resolve()}-{number}")
         gossip = Address(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
         http = Address(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
@@ -242,11 +247,11 @@ def _is_free(address: Address) -> bool:
     return address.port <= 65535
 
 
-def _restart(settings: Settings, key: str) -> CommandLineShape:
+def _restart_command(settings: Settings, key: str) -> CommandLineShape:
     """Return the command line of this server with an address that other machines reach, and with a key."""
-    bind = _everywhere(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
+    bind = _any_address(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
     arguments = ["agent", "--server", "--bind-addr", str(bind)]
     arguments += ["--data-dir", str(settings.data_dir.absolute())]
-    arguments += _Changed(settings, [name for name in KEYS if name not in _PLACE]).arguments
+    arguments += _SettingFlags(settings, [name for name in KEYS if name not in _COMPUTED_SETTINGS]).arguments
     key = key or base64.b64encode(secrets.token_bytes(32)).decode()
     return CommandLineShape({KEYS["encrypt"].variable: key}, arguments)

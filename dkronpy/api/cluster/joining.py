@@ -9,7 +9,7 @@ from aiohttp import web
 from dkronpy.api.base.access import by
 from dkronpy.api.base.context import Cluster
 from dkronpy.api.base.query import QueryBoolean
-from dkronpy.api.base.responses import JsonResponse, Problem, answer
+from dkronpy.api.base.responses import JsonResponse, Problem, answer, retry_later
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.cluster.join_command import JoinCommandShape, NoPlace, join_command
 from dkronpy.core.model.auth.activity import Action, ObjectKind
@@ -18,7 +18,7 @@ from dkronpy.core.model.nodes.member import Member
 
 
 def nodes_of(cluster: Cluster) -> list[Member]:
-    """Return the members that run jobs. A plain serf member does not."""
+    """Return the members that run jobs. Other programs can join the gossip, too, but they lack the tag."""
     return [member for member in cluster.members() if "dkron_server" in member.tags]
 
 
@@ -29,7 +29,7 @@ class JoiningRoutes(ContextResource, tag="cluster"):
 
         agent: For a node that only runs jobs, instead of a server.
         200: The command line, and what else the node needs."""
-        key = await self._key()
+        key = await self._find_primary_key()
         nodes = nodes_of(self._cluster)
         try:
             command = await asyncio.to_thread(join_command, self._settings(), nodes, key, agent=bool(agent))
@@ -38,14 +38,14 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         self._auditor.note(by(request), Action.READ, ObjectKind.KEYRING, detail="for a new node")
         return answer(request, command, headers={"Cache-Control": "no-store"})
 
-    async def _key(self) -> str:
+    async def _find_primary_key(self) -> str:
         """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""
         keyring = self._cluster.keyring()
         if keyring is None:
             return ""
         in_use = [*(await keyring.list_keys()).primary]
         if not in_use:
-            raise Problem(503, "no node has reported its key: try again", headers={"Retry-After": "1"})
+            raise retry_later("no node has reported its key: try again")
         if len(in_use) > 1:
             raise Problem(409, "the nodes encrypt with different keys: finish the change with dkron keyring use")
         return in_use[0]

@@ -26,9 +26,7 @@ from dkronpy.storage.history.contract import History, HistoryError
 # ---- Checks whether the history is available. Only the leader writes to it, so the other servers need a check.
 
 EVERY: Final = 5.0
-"""The seconds between two checks, as long as the result is requested."""
 PATIENCE: Final = 10.0
-"""How many seconds the history may take to respond."""
 
 
 class HistoryCheck:
@@ -37,19 +35,18 @@ class HistoryCheck:
     def __init__(self, history: History) -> None:
         self._history = history
         self._running: asyncio.Task[None] | None = None
-        self._next = 0.0
+        self._next_check_at = 0.0
         self.answers = True
         """The result of the last check."""
 
     def check(self) -> asyncio.Task[None]:
-        """Return the task of the current or latest check. Starts a new check if that one is too old."""
+        """Return the task of the current or latest check. Start a new check if the latest is too old."""
         now = asyncio.get_running_loop().time()
-        if self._running is None or (self._running.done() and now >= self._next):
-            self._next = now + EVERY
+        if self._running is None or (self._running.done() and now >= self._next_check_at):
+            self._next_check_at = now + EVERY
             self._running = asyncio.create_task(self._run())
-            self._running.add_done_callback(
-                lambda done: done.cancelled() or done.exception()
-            )  # marks a failure as seen, in case nothing awaits the task
+            # Fetching the exception keeps asyncio from logging it if nothing awaits the task.
+            self._running.add_done_callback(lambda done: done.cancelled() or done.exception())
         return self._running
 
     async def _run(self) -> None:
@@ -106,7 +103,9 @@ class LivenessShape(msgspec.Struct, frozen=True):
     status: Literal["alive"] = "alive"
 
 
-_LACKING: Final = "jobs lack a channel, a secret, a calendar or a way to mail their owners: dkron status names them"
+_MISSING_DEPENDENCY_WARNING: Final = (
+    "jobs lack a channel, a secret, a calendar or a way to mail their owners: dkron status names them"
+)
 
 
 class HealthRoutes(ContextResource, tag="cluster"):
@@ -117,8 +116,8 @@ class HealthRoutes(ContextResource, tag="cluster"):
         200: No problem has lasted for 10 s, or for 2 minutes if the run history is unavailable.
         503: Something needs attention; `issues` says what."""
         issues = [*self._services.faults()]
-        mirror, (store, stale_since) = self._mirror, self._store()
-        lacking = [_LACKING] if any(map(self._context.provisions.lack, mirror.references)) else ()
+        mirror, (store, stale_since) = self._mirror, self._store_status()
+        lacking = [_MISSING_DEPENDENCY_WARNING] if any(map(self._context.provisions.lack, mirror.references)) else ()
         alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
         body = HealthShape(
             status="unhealthy" if issues else "healthy",
@@ -128,7 +127,7 @@ class HealthRoutes(ContextResource, tag="cluster"):
             stale_since=stale_since,
             issues=issues or UNSET,
             warnings=[*self._services.warnings(), *lacking] or UNSET,
-            alarms=alarms or UNSET,  # their texts may name jobs, and this needs no token
+            alarms=alarms or UNSET,  # Only names: the texts may name jobs, and this route needs no token.
             jobs_in_outage=len(mirror.outages) or UNSET,
         )
         # Alarms and outages don't change the status, because a load balancer would then take out every server.
@@ -141,7 +140,7 @@ class HealthRoutes(ContextResource, tag="cluster"):
         200: The server is ready. While the store is unavailable, it handles reads from its copy and rejects writes.
         503: The server is stopping."""
         stops = self._cluster.stopping()
-        body = ReadinessShape("stopping" if stops else "ready", *self._store())
+        body = ReadinessShape("stopping" if stops else "ready", *self._store_status())
         return answer(request, body, status=503 if stops else 200)
 
     @route("GET /liveness", Need.NOTHING)
@@ -150,7 +149,7 @@ class HealthRoutes(ContextResource, tag="cluster"):
         # Nothing is checked: a hanging event loop can't respond, and a server exits if it loses an essential part.
         return LivenessShape()
 
-    def _store(self) -> tuple[Availability, str | UnsetType]:
+    def _store_status(self) -> tuple[Availability, str | UnsetType]:
         since = self._services.stale_since()
         return ("ok", UNSET) if since is None else ("unavailable", rfc3339(since))
 
@@ -159,31 +158,31 @@ class HealthRoutes(ContextResource, tag="cluster"):
 
 
 class MetricsRoutes(Resource, tag="cluster"):
-    """Without `jobs`, it leaves out all that names a job."""
+    """Serves the metrics. If `jobs` is false, the metrics that name a job are left out."""
 
     def __init__(self, metrics: Metrics, *, jobs: bool = True) -> None:
         self._metrics = metrics
         self._jobs = jobs
-        self._writing = asyncio.Lock()
+        self._scrape_lock = asyncio.Lock()
 
     @route("GET /metrics", Need.VIEW_ALL, operation_id="metrics")
     async def get(self, request: web.Request) -> Annotated[web.Response, MediaTypes({"text/plain": STRING})]:
         """The metrics in Prometheus' text format."""
         # The event loop owns the data, so it collects the metrics. Formatting takes longer, so a thread does that.
-        async with self._writing:
+        async with self._scrape_lock:
             metrics, lead = self._metrics, self._metrics.lead if self._jobs else None
             begun = time.perf_counter()
-            families = [family for family in metrics.registry.collect() if self._jobs or not _names_jobs(family)]
+            families = [family for family in metrics.registry.collect() if self._jobs or not _has_job_label(family)]
             rows = None if lead is None else (lead.rows(), lead.running())
 
-            def written() -> bytes:
-                texts = [generate_latest(_Collected(families)).decode()]
+            def format_metrics() -> bytes:
+                texts = [generate_latest(_FixedCollector(families)).decode()]
                 if rows is not None:
                     texts.extend(metrics.text.parts(*rows))
                     texts.append(metrics.text.about(time.perf_counter() - begun))
                 return "".join(texts).encode()  # more than 200 MB with 100,000 jobs, so copy it only once
 
-            body = await asyncio.to_thread(written)
+            body = await asyncio.to_thread(format_metrics)
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
 
@@ -194,11 +193,11 @@ def metrics_app(metrics: Metrics, *, jobs: bool) -> web.Application:
     return app
 
 
-def _names_jobs(family: Metric) -> bool:
+def _has_job_label(family: Metric) -> bool:
     return any("job_name" in sample.labels for sample in family.samples)
 
 
-class _Collected(Collector):
+class _FixedCollector(Collector):
     def __init__(self, families: Sequence[Metric]) -> None:
         self._families = families
 

@@ -1,4 +1,4 @@
-"""The routes that say what nodes have: executions and executors."""
+"""The routes that list the nodes, and the executors that they can run."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class NodeShape(msgspec.Struct, frozen=True, gc=False):
     running: int
     """Executions that run on it."""
     ordered: int
-    """Executions that were ordered and have not started."""
+    """Executions that were sent to the node and have not started."""
 
 
 class NodeWithJobsShape(NodeShape, frozen=True, gc=False):
@@ -75,11 +75,11 @@ class NodeRoutes(ContextResource, tag="cluster"):
         su: With `executor=shell`, the job's user. The default is the agent's user."""
         members = sorted(self._context.surroundings(request).members, key=lambda member: member.name)
         if tags:
-            picked = set(matching(dict(tags), self._open(members)))
+            picked = set(matching(dict(tags), self._undrained(members)))
             members = [member for member in members if member.name in picked]
         if executor:
             members = [member for member in members if not member.refusal(executor, {"su": su})]
-        return self._shapes(members, self._context.visibility(request))
+        return self._describe_nodes(members, self._context.visibility(request))
 
     @route("GET /v1/nodes/{node}", Need.SIGN_IN)
     async def node(
@@ -88,28 +88,27 @@ class NodeRoutes(ContextResource, tag="cluster"):
         """A node, and the jobs that can run on it.
 
         limit: Of the jobs."""
-        there = self._open([member])
+        candidates = self._undrained([member])
         fitting = [
             stored.value.name
             async for stored in unhurried(self._context.jobs(request))
-            if matching(stored.value.tags, able(stored.value, there))
+            if matching(stored.value.tags, able(stored.value, candidates))
         ]
-        (node,) = self._shapes([member], self._context.visibility(request))
+        (node,) = self._describe_nodes([member], self._context.visibility(request))
         return NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting))
 
-    def _open(self, members: list[Member]) -> list[Member]:
-        """Return the members that are not drained."""
+    def _undrained(self, members: list[Member]) -> list[Member]:
         return [member for member in members if member.name not in self._mirror.drains]
 
-    def _shapes(self, members: list[Member], visibility: Visibility) -> list[NodeShape]:
-        running, ordered = Counter[str](), Counter[str]()
+    def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeShape]:
+        running, dispatched = Counter[str](), Counter[str]()
         for execution in self._mirror.in_flight():
             if not (visibility.unlimited or execution.job in visibility.jobs):
                 continue
             if execution.state is State.RUNNING:
                 running[execution.node] += 1
             elif execution.state is State.DISPATCHED:
-                ordered[execution.node] += 1
+                dispatched[execution.node] += 1
         leader = self._cluster.leader()
         return [
             NodeShape(
@@ -123,7 +122,7 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 drained=drain_shape(self._mirror.drains.get(member.name)),
                 limits=limits_shape(member.limits),
                 running=running[member.name],
-                ordered=ordered[member.name],
+                ordered=dispatched[member.name],
             )
             for member in members
         ]
@@ -133,7 +132,7 @@ class NodeRoutes(ContextResource, tag="cluster"):
 
 
 class ExecutorOptionShape(msgspec.Struct, frozen=True):
-    """What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text."""
+    """An option in a job's `executor_config` or a channel's `notifier_config`. Its value is always a text."""
 
     name: str
     type: OptionType
@@ -142,7 +141,7 @@ class ExecutorOptionShape(msgspec.Struct, frozen=True):
     description: str
     required: bool
     default: str
-    """The text that means the same as none."""
+    """The value that applies if the option is left out."""
     choices: tuple[str, ...]
     """The only possible values. Empty means any."""
 
@@ -165,7 +164,7 @@ class ExecutorShape(NotifierShape, frozen=True):
 
 
 def plugin_shape(plugin: Description) -> NotifierShape:
-    """Return what notifiers and executors both show."""
+    """Return the fields that notifiers and executors have in common."""
     options = [ExecutorOptionShape(**asdict(option)) for option in plugin.options]
     return NotifierShape(plugin.name, plugin.description, options, plugin.package)
 
@@ -175,7 +174,7 @@ class ExecutorRoutes(ContextResource, tag="jobs"):
     async def executors(self, request: web.Request) -> list[ExecutorShape]:
         """The executors that jobs can have, with their options and the nodes that can run them. Sorted by name."""
         members = self._context.surroundings(request).members
-        return [self._shape(description, members) for _, description in sorted(known().items())]
+        return [self._describe(description, members) for _, description in sorted(known().items())]
 
     @route("GET /v1/executors/{executor}", Need.SIGN_IN)
     async def executor(self, request: web.Request, name: PathText) -> ExecutorShape:
@@ -184,10 +183,10 @@ class ExecutorRoutes(ContextResource, tag="jobs"):
         executor: The executor's name, such as `shell`."""
         description = known().get(name)
         if description is None:
-            meant = suggestion(name[:80], known())
-            raise Problem(404, f"there is no executor {name[:80]!r}{meant}: GET /v1/executors lists them")
-        return self._shape(description, self._context.surroundings(request).members)
+            hint = suggestion(name[:80], known())
+            raise Problem(404, f"there is no executor {name[:80]!r}{hint}: GET /v1/executors lists them")
+        return self._describe(description, self._context.surroundings(request).members)
 
-    def _shape(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
+    def _describe(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
         nodes = [node.name for node in members if node.alive and node.can_run(executor.name)]
         return ExecutorShape(**asdict(plugin_shape(executor)), nodes=sorted(nodes))

@@ -1,4 +1,4 @@
-"""/v1/pause and /v1/unpause: stop all scheduling, resume it, and say which jobs that has cost a run."""
+"""/v1/pause and /v1/unpause: stop all scheduling, resume it, and list the jobs that have skipped a run meanwhile."""
 
 from __future__ import annotations
 
@@ -27,19 +27,16 @@ from dkronpy.core.model.runs.execution import Reason, State
 from dkronpy.core.planner.chains import is_urgent
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.chains import definition
 from dkronpy.storage.history.contract import HistoryError, Query
 
 log = logging.getLogger(__name__)
 
 MAX_NAMED: Final = 1000
-"""The most skipped jobs in an answer."""
-_RECORDS: Final = 10_000
-"""How many of the newest skipped runs are read."""
-_PATIENCE: Final = 3.0
-"""Seconds that the history has for that."""
-_AT_ONCE: Final = 100
-"""How many schedules are looked at before other tasks get a turn."""
+_MAX_READ_RUNS: Final = 10_000
+_HISTORY_TIMEOUT_SECONDS: Final = 3.0
+_JOBS_PER_TURN: Final = 100
 _PAUSE_BODY: Final = InBody(object_of(reason=NOTE_SCHEMA) | {"nullable": True})
 
 
@@ -65,18 +62,18 @@ class PauseRoutes(ContextResource, tag="cluster"):
         pause = await self._catalog.controls.unpause(by=by(request))
         shape = pause_shape(pause)
         ended_now = pause.until > 0 and pause != before
-        if ended_now and (skipped := await self._skipped(pause, self._context.visibility(request))):
+        if ended_now and (skipped := await self._find_skipped_jobs(pause, self._context.visibility(request))):
             worst = heapq.nsmallest(MAX_NAMED, skipped, key=lambda one: (not one.urgent, not one.last, one.job))
             shape = replace(shape, skipped=worst, skipped_jobs=len(skipped))
         return shape
 
-    async def _skipped(self, pause: Pause, visibility: Visibility) -> list[SkippedJobShape]:
+    async def _find_skipped_jobs(self, pause: Pause, visibility: Visibility) -> list[SkippedJobShape]:
         """Return the jobs that would have run during a pause that has ended. This follows from their schedules, because
         a long pause leaves too many records to read, and the leader may not have written the last ones yet."""
-        recorded, exclusions = await self._recorded(pause), self._context.exclusions
+        recorded, exclusions = await self._read_skipped_fires(pause), self._context.exclusions
         skipped: list[SkippedJobShape] = []
-        async for stored in unhurried([*visibility.jobs.values()], _AT_ONCE):
-            if not _starts_here(job := stored.value):
+        async for stored in unhurried([*visibility.jobs.values()], _JOBS_PER_TURN):
+            if not _is_started_here(job := stored.value):
                 continue
             schedule = readable_schedule(job)
             due = None if schedule is None else exclusions.next_fire(job, schedule, max(pause.since, job.since))
@@ -85,13 +82,13 @@ class PauseRoutes(ContextResource, tag="cluster"):
                 skipped.append(SkippedJobShape(job.name, rfc3339(min(fires)), self._counts_as_urgent(job), last))
         return skipped
 
-    async def _recorded(self, pause: Pause) -> dict[str, int]:
-        """Return each job's first fire (ns) among the newest records of the pause. These also have what no schedule
-        shows: triggers, runs after a parent, and fires from before an edit or a restore."""
+    async def _read_skipped_fires(self, pause: Pause) -> dict[str, TimeNs]:
+        """Return each job's first skipped fire among the history's newest records. The records also cover what no
+        schedule shows: triggers, runs after a parent, and fires from before an edit or a restore."""
         query = Query(states=frozenset({State.SKIPPED}), since=None if pause.restored else pause.since)
         try:
-            async with asyncio.timeout(_PATIENCE):
-                runs, _ = await self._context.executions.newest(query, _RECORDS)
+            async with asyncio.timeout(_HISTORY_TIMEOUT_SECONDS):
+                runs, _ = await self._context.executions.newest(query, _MAX_READ_RUNS)
         except (HistoryError, TimeoutError) as error:
             log.warning("can't read what the pause has skipped, so only the schedules count: %r", error)
             return {}
@@ -107,9 +104,9 @@ class PauseRoutes(ContextResource, tag="cluster"):
         return is_urgent(job, partial(definition, self._mirror), self._mirror.dependents)
 
 
-def _starts_here(job: Job) -> bool:
+def _is_started_here(job: Job) -> bool:
     return not (job.disabled or job.shadow or job.external)
 
 
 def _is_urgent(job: Job) -> bool:
-    return job.notify.level is Urgency.URGENT and _starts_here(job)
+    return job.notify.level is Urgency.URGENT and _is_started_here(job)

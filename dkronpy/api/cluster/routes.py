@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import pairwise
 from typing import Annotated, Any, Final, Literal
@@ -17,7 +18,16 @@ from dkronpy.api.base.pages import redirect, wants_page
 from dkronpy.api.base.parameters import DeferredBody, ExistingNode, InBody
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.requests import json_object
-from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, ProblemResponse, answer, invalid, parse_field
+from dkronpy.api.base.responses import (
+    CountedList,
+    JsonResponse,
+    Problem,
+    ProblemResponse,
+    answer,
+    invalid,
+    parse_field,
+    retry_later,
+)
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import MemberShape, Timestamp, member_shape, one_of, time_or_null
 from dkronpy.api.jobs.validation import servers_before_shadows
@@ -41,8 +51,7 @@ class IndexShape(msgspec.Struct, frozen=True):
     """A summary of the node. All values are strings, as Dkron's clients expect."""
 
     agent: dict[str, str]
-    """The server's name and version, its store, the time zone of jobs that have none, and whether all servers know
-    `shadows`."""
+    """The server's name and version, its store, the default time zone, and whether all servers support `shadows`."""
     serf: dict[str, str]
     tags: dict[str, str]
 
@@ -83,7 +92,7 @@ class PeerShape(msgspec.Struct, frozen=True):
 
 
 class ClusterRoutes(ContextResource, tag="cluster"):
-    def _shape(self, member: Member) -> MemberShape:
+    def _describe(self, member: Member) -> MemberShape:
         return member_shape(member, self._mirror.drains.get(member.name))
 
     @route("GET /", Need.SIGN_IN)
@@ -101,20 +110,8 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         """A summary of the node, in which all values are strings. Clients of Dkron ask with a trailing slash."""
         settings = self._settings()
         members = self._context.surroundings(request).members
-        tags = dict[str, str]()
-        for member in members:
-            if member.name == settings.node_name:
-                tags = member.tags
-        counts = {status: sum(member.status is status for member in members) for status in MemberStatus}
-        zeros = (
-            "health_score",
-            "member_time",
-            "event_time",
-            "query_time",
-            "intent_queue",
-            "event_queue",
-            "query_queue",
-        )
+        tags = next((member.tags for member in members if member.name == settings.node_name), dict[str, str]())
+        counts = Counter(member.status for member in members)
         agent = {
             "name": settings.node_name,
             "version": __version__,
@@ -123,11 +120,13 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             "backend_status": "200" if self._mirror.healthy else "503",
             "shadows": "false" if servers_before_shadows(members) else "true",
         }
+        # Dkron reports these statistics of serf, its gossip library. The keys that are always 0 exist for its clients.
         serf = {
             "members": str(len(members)),
             "failed": str(counts[MemberStatus.FAILED]),
             "left": str(counts[MemberStatus.LEFT]),
-            **dict.fromkeys(zeros, "0"),
+            **dict.fromkeys(("health_score", "member_time", "event_time", "query_time"), "0"),
+            **dict.fromkeys(("intent_queue", "event_queue", "query_queue"), "0"),
             "encrypted": "true" if settings.encrypt else "false",
             "coordinate_resets": "0",
         }
@@ -138,20 +137,20 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         """Who sent the request, and what their roles allow.
 
         job: The name of a job, which may be a deleted or a new one."""
-        who = caller(request)
+        sender = caller(request)
         visibility = self._context.visibility(request)
         mirror = self._mirror
-        proof = mirror.tokens.get(who.name) if who.via is Via.TOKEN else mirror.sessions.get(who.session)
+        credential = mirror.tokens.get(sender.name) if sender.via is Via.TOKEN else mirror.sessions.get(sender.session)
         shape = CallerShape(
-            name=who.name,
-            write=who.access.allows(Need.EDIT),
-            tokens=who is not EVERYBODY,
-            roles=[role.document() for role in who.access.roles],
-            allows=[need for need in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(need, job)],
-            groups=who.groups,
-            session=bool(who.session),
-            via=who.via,
-            expires_at=time_or_null(0 if proof is None else proof.value.expires),
+            name=sender.name,
+            write=sender.access.allows(Need.EDIT),
+            tokens=sender is not EVERYBODY,
+            roles=[role.document() for role in sender.access.roles],
+            allows=[each for each in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(each, job)],
+            groups=sender.groups,
+            session=bool(sender.session),
+            via=sender.via,
+            expires_at=time_or_null(0 if credential is None else credential.value.expires),
             version=__version__,
             timezone=default_zone().name,
         )
@@ -163,15 +162,15 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         name = self._cluster.leader()
         for member in self._cluster.members():
             if member.name == name:
-                return self._shape(member)
-        raise Problem(503, "there is currently no leader: try again", headers={"Retry-After": "1"})
+                return self._describe(member)
+        raise retry_later("there is currently no leader: try again")
 
     @route("GET /v1/isleader", Need.SIGN_IN, responses={404: Literal["I am a follower"]})
     async def is_leader(self, request: web.Request) -> JsonResponse[Annotated[str, one_of("I am a leader")]]:
         """Whether this node is the leader.
 
-        200: It does.
-        404: It does not."""
+        200: This node is the leader.
+        404: This node is a follower."""
         if self._cluster.leading():
             return answer(request, "I am a leader")
         return answer(request, "I am a follower", status=404)
@@ -179,7 +178,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/members", Need.SIGN_IN)
     async def members(self, request: web.Request) -> CountedList[MemberShape]:
         """All known nodes."""
-        shapes = [self._shape(member) for member in self._context.surroundings(request).members]
+        shapes = [self._describe(member) for member in self._context.surroundings(request).members]
         return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
     @route("GET /v1/raft/peers", Need.SIGN_IN)
@@ -192,13 +191,13 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         """Drain a node, so that it gets no new runs. Runs in flight continue, including their retries on the same
         node."""
         await self._catalog.controls.drain(member.name, by=by(request))
-        return self._shape(member)
+        return self._describe(member)
 
     @route("POST /v1/nodes/{node}/undrain", Need.ADMIN, errors=[503, 507])
     async def undrain(self, request: web.Request, member: ExistingNode) -> MemberShape:
         """Stop draining a node."""
         await self._catalog.controls.undrain(member.name, by=by(request))
-        return self._shape(member)
+        return self._describe(member)
 
     @route("POST /v1/nodes/{node}/leave", Need.ADMIN)
     async def dismiss(self, request: web.Request, member: ExistingNode) -> MemberShape:
@@ -214,7 +213,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         except ConnectionError as error:
             raise Problem(409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM") from error
         self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
-        return self._shape(member)
+        return self._describe(member)
 
     @route("POST /v1/leave", Need.ADMIN)
     async def leave(self, request: web.Request) -> list[MemberShape]:
@@ -224,7 +223,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         name = self._settings().node_name
         self._auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
-        return [self._shape(member) for member in self._cluster.members() if member.name != name]
+        return [self._describe(member) for member in self._cluster.members() if member.name != name]
 
 
 # ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.
@@ -269,47 +268,51 @@ class KeyringRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/keyring", Need.ADMIN, responses=_NO_KEYRING)
     async def list_keys(self, request: web.Request) -> KeyReportShape:
         """The gossip keys of all nodes. If the servers have tokens, this needs one with the scope `write`."""
-        keyring = self._keyring()
-        self._note(request, Action.READ)
-        return self._shape(await keyring.list_keys())
+        keyring = self._require_keyring()
+        self._audit(request, Action.READ)
+        return self._describe(await keyring.list_keys())
 
     @route("POST /v1/keyring/install", Need.ADMIN, responses=_NO_KEYRING)
     async def install_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
         """Install a key on all nodes, so that they can decrypt with it. Unless `complete` is true, repeat the
         request."""
-        return self._shape(await self._change(request, self._keyring().install_key, await read_key(), Action.CREATED))
+        return self._describe(
+            await self._apply(request, self._require_keyring().install_key, await read_key(), Action.CREATED)
+        )
 
     @route("POST /v1/keyring/use", Need.ADMIN, responses=_NO_KEYRING)
     async def use_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
         """Make all nodes encrypt with an installed key. Unless `complete` is true, repeat the request."""
-        return self._shape(await self._change(request, self._keyring().use_key, await read_key(), Action.USED))
+        return self._describe(
+            await self._apply(request, self._require_keyring().use_key, await read_key(), Action.USED)
+        )
 
     @route("POST /v1/keyring/remove", Need.ADMIN, responses=_NO_KEYRING)
     async def remove_key(self, request: web.Request, read_key: _KeyBody) -> KeyReportShape:
         """Remove a key from all nodes. It must not be in use. Unless `complete` is true, repeat the request."""
-        keyring = self._keyring()
+        keyring = self._require_keyring()
         # The store may still have secrets that only this key decrypts.
         await self._catalog.seal_again()
-        report = await self._change(request, keyring.remove_key, await read_key(), Action.DELETED)
-        return self._shape(report, await self._cluster.await_lockout())
+        report = await self._apply(request, keyring.remove_key, await read_key(), Action.DELETED)
+        return self._describe(report, await self._cluster.await_lockout())
 
-    def _keyring(self) -> Keyring:
+    def _require_keyring(self) -> Keyring:
         keyring = self._cluster.keyring()
         if keyring is None:
             raise Problem(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
         return keyring
 
-    async def _change(
+    async def _apply(
         self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], key: bytes, action: Action
     ) -> KeyReport:
-        self._note(request, action)
+        self._audit(request, action)
         return await change(key)
 
-    def _note(self, request: web.Request, action: Action) -> None:
+    def _audit(self, request: web.Request, action: Action) -> None:
         self._auditor.note(by(request), action, ObjectKind.KEYRING)
 
-    def _shape(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportShape:
-        """Gossip may have forgotten a server that is down, but the store still expects it back."""
+    def _describe(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportShape:
+        # Gossip may have forgotten a server that is down, but the store still expects it back.
         membership, _ = self._cluster.store_members()
         down = {*membership.voters} - {member.name for member in self._cluster.members() if member.alive}
         unreached = sorted({*report.unreached, *down})
@@ -352,7 +355,7 @@ class SettingsRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/settings", Need.VIEW_ALL)
     async def settings(self, request: web.Request) -> ClusterSettingsShape:
         """The settings of the whole cluster."""
-        return self._shape()
+        return self._describe()
 
     @route("PUT /v1/settings", Need.ADMIN, errors=[503, 507])
     async def put_settings(
@@ -372,11 +375,11 @@ class SettingsRoutes(ContextResource, tag="cluster"):
         if written.timezone:
             parse_field("timezone", zone, written.timezone)
             await self._catalog.zones.choose(written.timezone, by=by(request))
-        if not written.timezone or ("env" in body and env != self._shape().env):
+        if not written.timezone or ("env" in body and env != self._describe().env):
             await self._catalog.controls.put_settings(env, by=by(request))
-        return self._shape()
+        return self._describe()
 
-    def _shape(self) -> ClusterSettingsShape:
+    def _describe(self) -> ClusterSettingsShape:
         stored, record = self._mirror.settings, self._mirror.zone
         settings = ClusterSettings() if stored is None else stored.value
         periods = () if record is None else record.periods

@@ -1,4 +1,4 @@
-"""The servers that keep an embedded store, and the removal of nodes that are gone."""
+"""The routes that list the servers of the embedded etcd, and remove nodes that are gone for good."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from dkronpy.core.model.nodes.member import MemberStatus
 
 
 class StoreMemberShape(msgspec.Struct, frozen=True):
-    """A server that keeps the store in its etcd. What only a running one can say is null for the others."""
+    """A server that keeps the store in its etcd. Fields that only a running server can report are otherwise null."""
 
     node: str
     state: Literal["leader", "follower", "joining", "unavailable"]
@@ -56,7 +56,7 @@ class ClusterStoreShape(msgspec.Struct, frozen=True):
 class ServerRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/store", Need.VIEW_ALL)
     async def store(self, request: web.Request) -> ClusterStoreShape:
-        """The kind of store, and the servers that keep an embedded one. Returns the store, as this server sees it."""
+        """The kind of store, and the servers that keep an embedded one, as this server sees them."""
         return store_shape(self._services)
 
     @route("DELETE /v1/nodes/{node}", Need.ADMIN, errors=[409, 503])
@@ -67,7 +67,7 @@ class ServerRoutes(ContextResource, tag="cluster"):
         member = next((member for member in self._cluster.members() if member.name == name), None)
         if member is not None and member.status is MemberStatus.ALIVE:
             raise Problem(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
-        if member is None and name not in [seat.name for seat in self._cluster.store_members()[0].seats]:
+        if member is None and name not in [each.name for each in self._cluster.store_members()[0].seats]:
             raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
         try:
             await self._cluster.remove(name)
@@ -82,26 +82,29 @@ def store_shape(services: Services) -> ClusterStoreShape:
     backend = str(services.settings().backend)
     if view is None:
         return ClusterStoreShape(backend, [], None, 0)
-    shapes = [_shape(seat, view) for seat in sorted(membership.seats, key=lambda seat: seat.name)]
+    shapes = [
+        _describe_member(store_member, view)
+        for store_member in sorted(membership.seats, key=lambda store_member: store_member.name)
+    ]
     return ClusterStoreShape(backend, shapes, view.tolerates, membership.generation)
 
 
-def _shape(seat: Seat, view: ClusterView) -> StoreMemberShape:
-    server = next((member for member in view.members if member.name == seat.name), None)
+def _describe_member(store_member: Seat, view: ClusterView) -> StoreMemberShape:
+    server = next((member for member in view.members if member.name == store_member.name), None)
     etcd = None if server is None else server.etcd
     progress = None if server is None else server.progress
     if etcd is not None and etcd.quorum:
         state = "leader" if etcd.leads else "follower"
     else:
-        state = "unavailable" if seat.voter else "joining"
+        state = "unavailable" if store_member.voter else "joining"
     return StoreMemberShape(
-        seat.name,
+        store_member.name,
         state,
-        seat.url,
+        store_member.url,
         None if etcd is None else etcd.version,
         None if etcd is None else etcd.size,
         None if server is None else time_or_null(server.snapshot),
-        view.trouble_of(seat.name),
+        view.trouble_of(store_member.name),
         None if progress is None else progress.revision,
         None if progress is None else time_or_null(progress.decided),
     )

@@ -1,4 +1,5 @@
-"""What a server answers until it has a store: why it waits, and without a majority how far each server is."""
+"""Serves the HTTP port while a starting server waits for its store. The responses say why it waits. If the embedded
+etcd has no quorum, /v1/store shows which server has the newest data."""
 
 from __future__ import annotations
 
@@ -10,14 +11,14 @@ from msgspec import UNSET
 from dkronpy.api.auth.callers import Callers
 from dkronpy.api.auth.origin import Gate
 from dkronpy.api.base.context import Services
-from dkronpy.api.base.responses import Problem, answer
+from dkronpy.api.base.responses import Problem, answer, retry_later
 from dkronpy.api.cluster.monitoring import HealthShape, LivenessShape
 from dkronpy.api.cluster.servers import store_shape
 from dkronpy.core.model.auth.roles import Need
 
 
 def waiting_app(reason: Callable[[], str], services: Services) -> web.Application:
-    """Return the application of the HTTP port."""
+    """Return the application that serves the port until the real API takes over."""
     gate, callers = Gate(services.settings), Callers(services)
 
     async def may_see_store(request: web.Request) -> bool:
@@ -40,7 +41,7 @@ def waiting_app(reason: Callable[[], str], services: Services) -> web.Applicatio
         ):
             response = answer(request, store_shape(services))
         else:
-            response = Problem(503, f"this server is not ready: {reason()}", headers={"Retry-After": "1"}).response()
+            response = retry_later(f"this server is not ready: {reason()}").response()
         response.force_close()  # the API takes over the port
         return response
 

@@ -1,4 +1,4 @@
-"""The routes that say who did what: in the cluster, and to a job."""
+"""The routes of the audit log, and of the changes to one job's definition."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import Context
 from dkronpy.api.base.describe import NEXT_CURSOR, schema_ref
 from dkronpy.api.base.parameters import JobName
-from dkronpy.api.base.query import Named, QueryBoolean, QueryText, QueryTime, choice, integer, matching_text
+from dkronpy.api.base.query import Alias, QueryBoolean, QueryText, QueryTime, choice, integer, matching_text
 from dkronpy.api.base.responses import JsonResponse, answer, no_job
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, one_of
@@ -21,21 +21,22 @@ from dkronpy.core.model.auth.activity import OF_JOBS, Action, AuditEntry, Object
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import job_name
 from dkronpy.storage.history.contract import AuditQuery, Found
 
 # ---- GET /v1/activity: who did or tried what, newest first. Reads the store and the history.
 
 MAX_LIMIT: Final = 1000
-_PARTS: Final = 10
-"""How many times `MAX_LIMIT` acts one request examines for a caller who sees only some."""
+_MAX_READS_PER_PAGE: Final = 10
+"""Limits the work for a caller who may see only a few of the audit events."""
 _CURSOR: Final = matching_text("[0-9]{20}-[0-9a-f]{6}", "must be the X-Next-Cursor of an answer, unchanged")
-_READERS: Final[dict[str, Need]] = {
+_VALUE_PERMISSIONS: Final[dict[str, Need]] = {
     ObjectKind.TOKEN: Need.ADMIN,
     ObjectKind.SESSION: Need.ADMIN,
     ObjectKind.SECRET: Need.EDIT,
 }
-"""What it takes to read those objects that not everybody who sees an act may read."""
+"""The further permission that a caller needs to see the old and new values in events about these objects."""
 
 
 class DifferenceShape(msgspec.Struct, frozen=True):
@@ -46,7 +47,8 @@ class DifferenceShape(msgspec.Struct, frozen=True):
 
 
 class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
-    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what."""
+    """An event in the audit log: what somebody did, or tried if it was not `allowed`. `kind` and `name` identify the
+    object."""
 
     id: str
     at: Timestamp
@@ -70,7 +72,7 @@ class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
     allowed: bool
     """False if the request was refused."""
     count: int
-    """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
+    """How often this was done in a row. Refusals and actions that change nothing in the store are counted for up to ten
     minutes."""
     changes: dict[str, DifferenceShape]
     """The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***`
@@ -93,7 +95,7 @@ class _AuditParameters(msgspec.Struct, kw_only=True):
     kind: Annotated[str, choice([*map(str, ObjectKind)], schema_ref("ObjectKind"))]
     name: QueryText
     """Only about objects with this name. Runs, links, pings and backfills have that of their job."""
-    origin: Annotated[QueryText, Named("from")]
+    origin: Annotated[QueryText, Alias("from")]
     """Only from this address."""
     allowed: QueryBoolean
     """Only refusals (`false`), or everything else."""
@@ -109,18 +111,18 @@ class ActivityRoutes(ContextResource, tag="cluster"):
         `retention-activity` says how long acts are kept. Runs that the schedule or a parent starts are not included.
         Callers whose roles cover only some jobs get the acts on these."""
         visibility = self._context.visibility(request)
-        acts, cursor = await self._page(self._query(query), visibility, query.limit)
+        events, cursor = await self._read_page(self._build_query(query), visibility, query.limit)
         if query.job_values:
-            acts = await self._with_job_values(acts, visibility)
-        shapes = [act_shape(id, act, values=sees_values(visibility, act)) for id, act in acts]
+            events = await self._with_job_values(events, visibility)
+        shapes = [act_shape(id, event, values=sees_values(visibility, event)) for id, event in events]
         return answer(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
 
-    async def _with_job_values(self, acts: Sequence[Found], visibility: Visibility) -> list[Found]:
-        names = {act.name for _, act in acts if writes_job(act)}
+    async def _with_job_values(self, events: Sequence[Found], visibility: Visibility) -> list[Found]:
+        names = {event.name for _, event in events if writes_job(event)}
         edits = {name: visibility.edits(await self._catalog.jobs.edits(name)) for name in names}
-        return [(id, with_job_values(act, edits[act.name]) if writes_job(act) else act) for id, act in acts]
+        return [(id, with_job_values(event, edits[event.name]) if writes_job(event) else event) for id, event in events]
 
-    def _query(self, query: _AuditParameters) -> AuditQuery:
+    def _build_query(self, query: _AuditParameters) -> AuditQuery:
         ends = [end for end in (query.cursor, "" if query.until is None else first_id(query.until + 1)) if end]
         return AuditQuery(
             by=query.by,
@@ -133,13 +135,13 @@ class ActivityRoutes(ContextResource, tag="cluster"):
             before=min(ends, default=""),
         )
 
-    async def _page(self, query: AuditQuery, visibility: Visibility, limit: int) -> tuple[list[Found], str]:
-        """Return the newest acts that the caller may see, at most `limit`, and a cursor if there may be more."""
+    async def _read_page(self, query: AuditQuery, visibility: Visibility, limit: int) -> tuple[list[Found], str]:
+        """Return the newest events that the caller may see, at most `limit`, and a cursor if there may be more."""
         size = limit + 1 if visibility.unlimited else max(limit + 1, MAX_LIMIT)
         page: list[Found] = []
-        for _ in range(_PARTS):
+        for _ in range(_MAX_READS_PER_PAGE):
             part = await newest_acts(self._context, query, size)
-            page += [(id, act) for id, act in part if sees_act(visibility, act)]
+            page += [(id, event) for id, event in part if sees_act(visibility, event)]
             if len(page) > limit:
                 return page[:limit], page[limit - 1][0]
             if len(part) < size:
@@ -150,44 +152,44 @@ class ActivityRoutes(ContextResource, tag="cluster"):
 
 async def newest_acts(context: Context, query: AuditQuery, limit: int) -> list[Found]:
     services = context.services
-    # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
+    # The store is read first, so that an event which moves to the history meanwhile is found in one of them.
     entries = {id: stored.value for id, stored in services.mirror.activity.items() if query.matches(id, stored.value)}
     if (archive := services.history.acts) is not None:
         entries = {**dict(await archive.newest(query, limit)), **entries}
     return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
 
 
-def sees_act(visibility: Visibility, act: AuditEntry) -> bool:
-    """Whether a caller may know about an act: those on shared things are for callers who see all jobs."""
-    return visibility.unlimited or (act.kind in OF_JOBS and act.name != "" and visibility.sees(act.name))
+def sees_act(visibility: Visibility, event: AuditEntry) -> bool:
+    """Whether a caller may see an audit event. Events about shared objects are only for callers who see all jobs."""
+    return visibility.unlimited or (event.kind in OF_JOBS and event.name != "" and visibility.sees(event.name))
 
 
-def sees_values(visibility: Visibility, act: AuditEntry) -> bool:
-    """Whether a caller who sees an act may also read its object."""
-    return act.kind not in _READERS or visibility.access.allows(_READERS[act.kind], act.name)
+def sees_values(visibility: Visibility, event: AuditEntry) -> bool:
+    """Whether a caller who sees an audit event may also see its old and new values."""
+    return event.kind not in _VALUE_PERMISSIONS or visibility.access.allows(_VALUE_PERMISSIONS[event.kind], event.name)
 
 
-def first_id(at: int) -> str:
-    """Return what sorts before the ids of all acts at this time (ns) and later."""
+def first_id(at: TimeNs) -> str:
+    """Return a text that sorts just before the ids of the audit events from this time on."""
     return f"{min(max(at, 0), 10**20 - 1):020d}"
 
 
-def act_shape(id: str, act: AuditEntry, *, values: bool = True) -> AuditEntryShape:
+def act_shape(id: str, event: AuditEntry, *, values: bool = True) -> AuditEntryShape:
     return AuditEntryShape(
         id=id,
-        at=rfc3339(act.at),
-        by=act.by,
-        action=act.action,
-        kind=act.kind,
-        name=act.name,
-        run_id=act.run.partition("-")[0],
-        execution=act.run if "-" in act.run else "",
-        detail=act.detail,
-        origin=act.origin,
-        allowed=act.allowed,
-        count=act.count,
-        changes={one.field: DifferenceShape(one.old, one.new) for one in act.changes if values},
-        cut=act.cut and values,
+        at=rfc3339(event.at),
+        by=event.by,
+        action=event.action,
+        kind=event.kind,
+        name=event.name,
+        run_id=event.run.partition("-")[0],
+        execution=event.run if "-" in event.run else "",
+        detail=event.detail,
+        origin=event.origin,
+        allowed=event.allowed,
+        count=event.count,
+        changes={one.field: DifferenceShape(one.old, one.new) for one in event.changes if values},
+        cut=event.cut and values,
     )
 
 
@@ -218,8 +220,8 @@ class ChangeRoutes(ContextResource, tag="jobs"):
 
 
 def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
-    """Return what each edit changed, newest first; `edits` are oldest first. The revisions inside a switch between
-    two schedulers are left out, so that it shows as one change."""
+    """Return what each edit changed, newest first; `edits` are oldest first. The intermediate revisions of a cutover
+    from or to another scheduler are left out, so that the cutover shows as one change."""
     shapes: list[ChangeShape] = []
     before: dict[str, Any] | None = None
     old: Job | None = None

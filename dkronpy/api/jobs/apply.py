@@ -1,4 +1,4 @@
-"""POST /v1/apply: checks many jobs, and creates or changes those that differ."""
+"""POST /v1/apply: validates many jobs, and writes the jobs that are new or differ from their stored versions."""
 
 from __future__ import annotations
 
@@ -41,15 +41,16 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.document import differences
 from dkronpy.core.values.fields import SpecError, validated
+from dkronpy.storage.catalog.chains import definition
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import EditConflict, JobError, Owned
 from dkronpy.storage.store.contract import StoreError
 
-_AT_ONCE: Final = 25
+_JOBS_PER_TURN: Final = 25
 """How many jobs are checked before other tasks get a turn. That takes some milliseconds."""
 _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
-_DEFAULTS: Final = Job(name="").document()
+_JOB_DEFAULTS: Final = Job(name="").document()
 _timing_fields: Final = attrgetter(*TIMING)
 _Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
 
@@ -84,16 +85,16 @@ class AppliedShape(msgspec.Struct, frozen=True):
 
 
 @dataclass(slots=True)
-class _Plan:
-    """What happens to one job. `held` is the stored job."""
+class _JobPlan:
+    """What happens to one job of the request."""
 
     job: Job
-    held: Versioned[Job] | None
+    stored: Versioned[Job] | None
     warnings: list[FieldError]
     action: _Action
     problem: str = ""
     forbidden: bool = False
-    """Whether it is refused because of the caller's roles."""
+    """Whether the job is refused because of the caller's roles."""
 
 
 async def read_bulk_json(request: web.Request) -> Any:
@@ -128,18 +129,18 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Need.EDIT)):
             raise forbidden(Need.EDIT)
-        need = Need.VIEW if body.dry_run else Need.EDIT
+        permission = Need.VIEW if body.dry_run else Need.EDIT
         for name in body.secrets:
-            check_covered(request, name, need)
-        secrets = self._context.usable_secrets(request, need).union(body.secrets)
+            check_covered(request, name, permission)
+        secrets = self._context.usable_secrets(request, permission).union(body.secrets)
         visibility = self._context.visibility(request)
         calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.surroundings_of(visibility).possible_channels(
             {*self._context.channels, *body.channels}
         )
         checked, parts = await checked_jobs(self._context, visibility, body.jobs, calendars, channels, secrets)
-        plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}
-        # Other dry runs count, because commands begin with one and end if it fails.
+        plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _JOBS_PER_TURN)}
+        # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
         if not (body.dry_run and preview):
             for name in (name for name, plan in plans.items() if plan.forbidden):
                 self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
@@ -147,45 +148,44 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         # The response is sent in parts while the jobs are written, so that clients and proxies don't time out.
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
-        before, failure = b"[", ""
+        separator, failure = b"[", ""
         for names in parts:
             part = [plans[name] for name in names]
             if exclusions is None:
                 failure = await self._write(part, by(request), failure)
-            rows = [encode(self._row(plan, exclusions)) for plan in part]
-            await response.write(before + b",".join(rows))
-            before = b","
+            rows = [encode(self._describe(plan, exclusions)) for plan in part]
+            await response.write(separator + b",".join(rows))
+            separator = b","
             await asyncio.sleep(0)
         await response.write(b"]" if parts else b"[]")
         return response
 
     def _plan(
         self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], visibility: Visibility
-    ) -> _Plan:
-        """Return what to do with a job. `current` is the stored job, if the caller may see it. A caller who may write
-        no jobs at all learns what the change would do for somebody who may."""
-        action, why = _action(job, current)
-        stored = self._mirror.jobs.get(job.name)
+    ) -> _JobPlan:
+        """Return what to do with a job. `current` is the stored job, if the caller may see it. In the dry run of a
+        caller who may only read, the limits of roles are not checked."""
+        action, reason = _choose_action(job, current)
         if action != "unchanged" and visibility.access.allows(Need.EDIT):
-            errors = self._context.surroundings_of(visibility).refusals(None if stored is None else stored.value, job)
+            errors = self._context.surroundings_of(visibility).refusals(definition(self._mirror, job.name), job)
             if errors:
-                return _Plan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
-        return _Plan(job, current, warnings, action, why)
+                return _JobPlan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
+        return _JobPlan(job, current, warnings, action, reason)
 
-    async def _write(self, plans: Sequence[_Plan], who: str, failure: str) -> str:
-        """Write the jobs that differ, unless an earlier write failed because the store is unavailable. Return why it is
-        unavailable."""
+    async def _write(self, plans: Sequence[_JobPlan], author: str, failure: str) -> str:
+        """Write the jobs that differ, unless `failure` says that the store was unavailable for an earlier write. Return
+        that or a new failure, or an empty text."""
         different = [plan for plan in plans if plan.action in ("created", "changed")]
         if failure:
             for plan in different:
                 plan.action, plan.problem = "failed", failure
         else:
-            await asyncio.gather(*(self._put(plan, who) for plan in different))
+            await asyncio.gather(*(self._put(plan, author) for plan in different))
         return next((plan.problem for plan in different if plan.action == "failed"), failure)
 
-    async def _put(self, plan: _Plan, who: str) -> None:
+    async def _put(self, plan: _JobPlan, author: str) -> None:
         try:
-            await self._catalog.jobs.put(plan.job, by=who, expect=0 if plan.held is None else plan.held.revision)
+            await self._catalog.jobs.put(plan.job, by=author, expect=0 if plan.stored is None else plan.stored.revision)
         except EditConflict:
             plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
         except (JobError, StoreError) as error:
@@ -193,14 +193,14 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             plan.action = "failed" if refusal.status == 503 else "refused"
             plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
 
-    def _row(self, plan: _Plan, exclusions: Exclusions | None) -> AppliedShape:
+    def _describe(self, plan: _JobPlan, exclusions: Exclusions | None) -> AppliedShape:
         """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
         changes."""
-        name, old = plan.job.name, None if plan.held is None else plan.held.value
+        name, old = plan.job.name, None if plan.stored is None else plan.stored.value
         changes: list[FieldChangeShape] = []
         if plan.action != "unchanged":
             before = None if old is None else old.document()
-            different = differences(before, plan.job.document(old), {**_DEFAULTS, "name": name})
+            different = differences(before, plan.job.document(old), {**_JOB_DEFAULTS, "name": name})
             changes = [FieldChangeShape(**change) for change in different]
         fires: dict[str, list[FireShape]] | UnsetType = UNSET
         if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
@@ -224,29 +224,29 @@ class RequestedJob(NamedTuple):
 async def checked_jobs(
     context: Context,
     visibility: Visibility,
-    given: Sequence[object],
+    documents: Sequence[object],
     calendars: Set[str],
     channels: Container[str] | None = None,
     secrets: Set[str] | None = None,
 ) -> tuple[dict[str, RequestedJob], list[list[str]]]:
-    """Return the `jobs` of a request by name, and the names in the order of `batches`. The jobs may only name these
-    `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
+    """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
+    only name these `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now, members = context.services.now(), context.services.cluster.members
     check = partial(checked_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
-    refused = refusal_warnings(context.services)
+    node_warnings = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}
-    places: dict[str, int] = {}
+    indexes: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
-    async for index, data in unhurried(enumerate(given), _AT_ONCE):
+    async for index, data in unhurried(enumerate(documents), _JOBS_PER_TURN):
         name = name_in(data) or ""
-        if name and name in places:
-            errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
+        if name and name in indexes:
+            errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
             continue
-        places[name] = index
+        indexes[name] = index
         stored = visibility.jobs.get(name)
         try:
-            job, warnings = _checked(data, stored, check)
-            checked[name] = RequestedJob(job, stored, [*warnings, *(FieldError(*each) for each in refused(job))])
+            job, warnings = _check_job(data, stored, check)
+            checked[name] = RequestedJob(job, stored, [*warnings, *(FieldError(*each) for each in node_warnings(job))])
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= MAX_ERRORS:
@@ -254,7 +254,7 @@ async def checked_jobs(
     jobs = {name: each.job for name, each in checked.items()}
     try:
         parts = batches(
-            jobs, context.services.mirror, lambda name: f"jobs.{places[name]}", places, visibility.sees_parent
+            jobs, context.services.mirror, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent
         )
     except SpecError as error:
         raise SpecError(errors + error.errors) from None
@@ -264,7 +264,7 @@ async def checked_jobs(
 
 
 async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Exclusions:
-    """Return what would be excluded after these `calendars` of a request are written. Raises SpecError."""
+    """Return the excluded times as they would be after a request's `calendars` are written. Raises SpecError."""
     records = dict(context.exclusions.records)
     for name, data in calendars.items():
         try:
@@ -279,15 +279,15 @@ async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Excl
     return Exclusions(records)
 
 
-def _checked(data: object, stored: Versioned[Job] | None, check: Callable[..., Job]) -> tuple[Job, list[FieldError]]:
+def _check_job(data: object, stored: Versioned[Job] | None, check: Callable[..., Job]) -> tuple[Job, list[FieldError]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.
 
     An unknown option that the stored job has, too, is only a warning: earlier versions ignored it."""
     old = None if stored is None else stored.value
     unknown = unknown_fields(Job, data, JOB_FIELDS)
-    kept = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
-    errors = [found for found in unknown if found not in kept]
+    tolerated = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
+    errors = [found for found in unknown if found not in tolerated]
     fields = {field for field, _ in errors}
     try:
         job = check(data, old=old)
@@ -295,7 +295,7 @@ def _checked(data: object, stored: Versioned[Job] | None, check: Callable[..., J
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:
         raise SpecError(errors)
-    return job, [FieldError(field, message) for field, message in (*kept, *warnings_of(job))]
+    return job, [FieldError(field, message) for field, message in (*tolerated, *warnings_of(job))]
 
 
 def _has_option(job: Job, path: str) -> bool:
@@ -307,13 +307,13 @@ def _has_option(job: Job, path: str) -> bool:
     return table == "executor_config" and option in job.executor_config
 
 
-def _action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
+def _choose_action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
     """Return what to do with a job, and why it can't be done."""
     if stored is None:
         return "created", ""
     old = stored.value
-    kept = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
-    if kept == old or job.document(old) == old.document():
+    tolerated = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
+    if tolerated == old or job.document(old) == old.document():
         return "unchanged", ""
     return ("refused", str(Owned.job(old))) if old.source else ("changed", "")
 

@@ -24,9 +24,10 @@ from dkronpy.core.planner.timing.calendars import coverage, excluded_times, prep
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.fields import SpecError, check_name, validated
+from dkronpy.core.values.units import TimeNs
 
-_ANSWERED: Final = frozenset(("name", "holiday_days", "events", "warnings"))
-"""The fields that only answers have. Clients may send them back."""
+_READ_ONLY_FIELDS: Final = frozenset(("name", "holiday_days", "events", "warnings"))
+"""The fields that only responses have. Clients may send them back."""
 CalendarDocument = Annotated[JsonObject, named_schema("Calendar")]
 ChangedCalendarDocument = Annotated[JsonObject, named_schema("ChangedCalendar")]
 _CalendarBody = Annotated[JsonObject, InBody(schema_ref("CalendarDefinition"))]
@@ -45,7 +46,7 @@ class ExcludedTimesShape(msgspec.Struct, frozen=True):
     """The times of the coming year that a calendar excludes."""
 
     timezone: str
-    """The calendar's, or else the server's: then its days are those of each job's zone."""
+    """The calendar's time zone. Without one, this is the server's, but the days apply in each job's own zone."""
     times: list[ExcludedTimeShape]
 
 
@@ -55,7 +56,7 @@ class CalendarEventsShape(msgspec.Struct, frozen=True):
     count: int
     """How many events exclude any time."""
     next: list[ExcludedTimeShape]
-    """Those that begin next."""
+    """The events that begin next."""
 
 
 class CalendarReviewShape(msgspec.Struct, frozen=True):
@@ -76,22 +77,22 @@ class CalendarRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/calendars/{calendar}", Need.SIGN_IN)
     async def calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
         """A calendar."""
-        return calendar_document(name, self._held(name))
+        return calendar_document(name, self._require_calendar(name))
 
     @route("GET /v1/calendars/{calendar}/times", Need.SIGN_IN)
     async def calendar_times(
         self, request: web.Request, name: RecordName, count: Deferred[FireCount]
     ) -> ExcludedTimesShape:
         """The times of the coming year that a calendar excludes. Adjacent times are joined."""
-        calendar = self._held(name)
-        return await self._times(count(), lambda _: calendar)
+        calendar = self._require_calendar(name)
+        return await self._list_times(count(), lambda _: calendar)
 
     @route("POST /v1/calendar/preview", Need.SIGN_IN)
     async def preview_calendar(self, request: web.Request, data: _CalendarBody, count: FireCount) -> ExcludedTimesShape:
         """The times of the coming year that any calendar excludes, without creating it."""
-        return await self._times(count, lambda now: _prepared(validated(Calendar, with_offsets(data)), now))
+        return await self._list_times(count, lambda now: _prepare(validated(Calendar, with_offsets(data)), now))
 
-    async def _times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesShape:
+    async def _list_times(self, count: int, read: Callable[[int], Calendar]) -> ExcludedTimesShape:
         now = self._now()
         # Large iCalendar files and public holidays take a while to read.
         timezone, times = await asyncio.to_thread(lambda: excluded_times(read(now), now, count))
@@ -107,8 +108,8 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         200: The calendar, as changed.
         201: The new calendar."""
         # Large iCalendar files and public holidays take a while to read.
-        calendar, events, warnings = await asyncio.to_thread(self._checked, name, data)
-        unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _ANSWERED)]
+        calendar, events, warnings = await asyncio.to_thread(self._validate_calendar, name, data)
+        unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _READ_ONLY_FIELDS)]
         review = CalendarReviewShape(events, unknown + warnings or UNSET)
         status = 200 if name in self._context.calendars else 201
         await self._catalog.calendars.put(name, calendar, by=by(request))
@@ -117,17 +118,17 @@ class CalendarRoutes(ContextResource, tag="schedules"):
     @route("DELETE /v1/calendars/{calendar}", Need.EDIT_ALL, errors=[409, 503, 507])
     async def delete_calendar(self, request: web.Request, name: RecordName) -> CalendarDocument:
         """Delete a calendar that no job names. Returns the calendar as it was."""
-        calendar = self._held(name)
+        calendar = self._require_calendar(name)
         await self._catalog.calendars.put(name, None, by=by(request))
         return calendar_document(name, calendar)
 
-    def _held(self, name: str) -> Calendar:
+    def _require_calendar(self, name: str) -> Calendar:
         calendar = self._context.calendars.get(name)
         if calendar is None:
             raise Problem(404, f"there is no calendar {name[:80]!r}")
         return calendar
 
-    def _checked(
+    def _validate_calendar(
         self, name: str, data: dict[str, Any]
     ) -> tuple[Calendar, CalendarEventsShape | UnsetType, list[FieldError]]:
         """Return a calendar as it is stored, the events of its iCalendar file, and warnings about them. Raises
@@ -139,7 +140,7 @@ class CalendarRoutes(ContextResource, tag="schedules"):
             errors.append(("name", str(error)))
         now = self._now()
         try:
-            calendar = _prepared(validated(Calendar, with_offsets(data)), now)
+            calendar = _prepare(validated(Calendar, with_offsets(data)), now)
         except SpecError as error:
             raise SpecError(errors + error.errors) from None
         if errors:
@@ -151,9 +152,8 @@ class CalendarRoutes(ContextResource, tag="schedules"):
         return calendar, msgspec.convert(events, CalendarEventsShape), listed
 
 
-def _prepared(calendar: Calendar, now: int) -> Calendar:
-    """Return a calendar as it is stored. Raises SpecError with every problem: a field with one is left out while the
-    others are read."""
+def _prepare(calendar: Calendar, now: TimeNs) -> Calendar:
+    """Return a calendar as it is stored. Raises SpecError with every problem."""
     errors: list[tuple[str, str]] = []
     while True:
         try:
@@ -163,6 +163,7 @@ def _prepared(calendar: Calendar, now: int) -> Calendar:
             field = error.field.partition(".")[0]
             if not field:
                 raise SpecError(errors) from None
+            # Each attempt stops at its first error, so reset the invalid field and look for further errors.
             calendar = msgspec.structs.replace(calendar, **{field: getattr(Calendar(), field)})
         else:
             if errors:

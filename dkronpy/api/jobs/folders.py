@@ -1,4 +1,4 @@
-"""Sorts jobs into folders, and filters them."""
+"""Filters lists of jobs, and sorts jobs into folders. A folder is computed from a property such as the owner."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from dkronpy.storage.catalog.mirror import Versioned
 
 # ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.
 
-_METADATA: Final = re.compile(r"metadata\[(.+)\]", re.DOTALL)
-_SEPARATOR: Final = re.compile(r"[-_]")
+_METADATA_PATTERN: Final = re.compile(r"metadata\[(.+)\]", re.DOTALL)
+_SEPARATOR_PATTERN: Final = re.compile(r"[-_]")
 Folders = Callable[[Job], Iterable[str]]
 """Returns the names of a job's folders; none if the job is in no folder."""
 
-_BY: Final[Mapping[str, Folders]] = {
+_GROUPINGS: Final[Mapping[str, Folders]] = {
     "owner": lambda job: (job.owner,) if job.owner else (),
     "tag": lambda job: tuple(f"{key}={value}" for key, value in job.tags.items()),
     "group": lambda job: job.concurrency_groups,
@@ -40,22 +40,21 @@ _BY: Final[Mapping[str, Folders]] = {
 
 
 def folders_by(by: str, names: Iterable[str]) -> Folders:
-    """Return the function that sorts jobs `by` one of their properties. `names` are those of all jobs. Raises Problem
-    400."""
+    """Return the function that gives a job's folders. `names` has the names of all jobs. Raises HttpError 400."""
     if by == "name":
         shared = {prefix for prefix, count in Counter(map(_prefix, names)).items() if count > 1 and prefix}
         return lambda job: (prefix,) if (prefix := _prefix(job.name)) in shared else ()
-    if (sorter := _BY.get(by)) is not None:
+    if (sorter := _GROUPINGS.get(by)) is not None:
         return sorter
-    if (entry := _METADATA.fullmatch(by)) is not None:
+    if (entry := _METADATA_PATTERN.fullmatch(by)) is not None:
         key = entry[1]
         return lambda job: (value,) if (value := job.metadata.get(key, "")) else ()
-    raise invalid(("by", f"must be name, {', '.join(_BY)} or metadata[KEY], not {by[:40]!r}"))
+    raise invalid(("by", f"must be name, {', '.join(_GROUPINGS)} or metadata[KEY], not {by[:40]!r}"))
 
 
 def _prefix(name: str) -> str:
     """Return the name up to its first `-` or `_`."""
-    return _SEPARATOR.split(name, maxsplit=1)[0]
+    return _SEPARATOR_PATTERN.split(name, maxsplit=1)[0]
 
 
 # ---- Selects jobs by the filters of a query, for `/v1/jobs` and `/v1/folders`.
@@ -139,7 +138,7 @@ class JobFilters(msgspec.Struct):
             yield lambda job: (job.name in waiting) is self.waiting
 
 
-# ---- GET /v1/folders: by what jobs can be sorted, with the number of jobs in each folder.
+# ---- GET /v1/folders: the folders, with the number of jobs in each.
 
 _Groupings = Annotated[Sequence[str], InQuery(array_of(STRING, minItems=1), get=get_repeated)]
 
@@ -174,15 +173,17 @@ class FolderRoutes(ContextResource, tag="jobs"):
         blocked = [job for job in jobs if job.name not in mirror.outages and any(map(sees, blockers(mirror, job)))]
         folders: dict[str, list[FolderShape]] = {}
         for grouping, sorter in sorters.items():
-            folders[grouping] = _folders(_counts(jobs, sorter), _counts(broken, sorter), _counts(blocked, sorter))
+            folders[grouping] = _describe_folders(
+                _count_jobs(jobs, sorter), _count_jobs(broken, sorter), _count_jobs(blocked, sorter)
+            )
             await asyncio.sleep(0)  # lets other tasks get a turn
         return folders
 
 
-def _counts(jobs: Iterable[Job], sorter: Folders) -> Counter[str]:
+def _count_jobs(jobs: Iterable[Job], sorter: Folders) -> Counter[str]:
     return Counter(name for job in jobs for name in sorter(job) or ("",))
 
 
-def _folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderShape]:
+def _describe_folders(jobs: Counter[str], broken: Counter[str], blocked: Counter[str]) -> list[FolderShape]:
     names = sorted(jobs, key=lambda name: (not name, name.lower(), name))
     return [FolderShape(name, jobs[name], broken[name], blocked[name]) for name in names]

@@ -1,4 +1,4 @@
-"""/v1/graph and /v1/jobs/{job}/graph: which jobs run after which, and which parents have already met their
+"""The routes of the dependency graph: which jobs run after which, and which parents have already met their
 condition."""
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.dependency import Dependency, Outcome, Require
 from dkronpy.core.model.job import Job, JobState, JobStatus
 from dkronpy.core.model.runs.execution import ParentRun
-from dkronpy.core.values.units import format_duration
+from dkronpy.core.values.units import TimeNs, format_duration
 from dkronpy.storage.catalog.chains import blockers
 from dkronpy.storage.catalog.job_names import open_runs, state_of
 
-_OUTCOMES: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
+_OUTCOME_WORDS: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
 
 
 class GraphParentShape(msgspec.Struct, frozen=True):
@@ -33,7 +33,7 @@ class GraphParentShape(msgspec.Struct, frozen=True):
     exists: bool
     """False if the job has been deleted."""
     met: list[ParentRunShape]
-    """Runs that wait for the other parents."""
+    """This parent's runs that have met the condition, while the job waits for its other parents."""
 
 
 class GraphJobShape(msgspec.Struct, frozen=True):
@@ -70,9 +70,9 @@ class GraphRoutes(ContextResource, tag="jobs"):
         jobs = (
             name
             for name, stored in visibility.jobs.items()
-            if stored.value.dependency is not None or self._children(name, visibility)
+            if stored.value.dependency is not None or self._visible_children(name, visibility)
         )
-        return self._graph(jobs, visibility)
+        return self._describe_graph(jobs, visibility)
 
     @route("GET /v1/jobs/{job}/graph", Need.VIEW)
     async def get_job_graph(self, request: web.Request, name: JobName) -> GraphShape:
@@ -80,19 +80,19 @@ class GraphRoutes(ContextResource, tag="jobs"):
         self._context.job(name)
         visibility = self._context.visibility(request)
         jobs = visibility.jobs
-        above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())
-        below = _reached(name, lambda job: self._children(job, visibility))
-        return self._graph((job for job in above | below if job in jobs), visibility)
+        ancestors = _find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
+        descendants = _find_reachable(name, lambda job: self._visible_children(job, visibility))
+        return self._describe_graph((job for job in ancestors | descendants if job in jobs), visibility)
 
-    def _children(self, name: str, visibility: Visibility) -> set[str]:
+    def _visible_children(self, name: str, visibility: Visibility) -> set[str]:
         """Return the job's dependents that the caller may see."""
         return self._mirror.dependents.get(name, set()) - visibility.hidden_relatives(name)
 
-    def _graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
+    def _describe_graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
         now = self._now()
-        return GraphShape([self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
+        return GraphShape([self._describe(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
-    def _node(self, job: Job, now: int, visibility: Visibility) -> GraphJobShape:
+    def _describe(self, job: Job, now: TimeNs, visibility: Visibility) -> GraphJobShape:
         mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
         parents = () if dependency is None else dependency.parents
         return GraphJobShape(
@@ -111,24 +111,25 @@ class GraphRoutes(ContextResource, tag="jobs"):
             ],
             require=None if dependency is None else dependency.require,
             window=None if dependency is None else format_duration(dependency.window),
-            children=sorted(self._children(job.name, visibility)),
+            children=sorted(self._visible_children(job.name, visibility)),
             shadow=job.shadow,
             blocked_by=sorted(filter(visibility.sees, blockers(mirror, job))),
         )
 
 
-def _reached(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
+def _find_reachable(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
     """Return the job and all jobs that can be reached from it."""
-    reached, wave = {name}, [name]
-    for job in wave:
+    reached, queue = {name}, [name]
+    for job in queue:
         new = [other for other in neighbours(job) if other not in reached]
         reached.update(new)
-        wave += new
+        queue += new
     return reached
 
 
-def counting(job: Job, state: JobState, now: int) -> list[ParentRun]:
-    """Return the parents' runs that still count and wait for other parents."""
+def counting(job: Job, state: JobState, now: TimeNs) -> list[ParentRun]:
+    """Return the parents' runs that have met their condition within the window, while the job waits for other
+    parents."""
     dependency = job.dependency
     if dependency is None or dependency.alone:
         return []
@@ -137,7 +138,7 @@ def counting(job: Job, state: JobState, now: int) -> list[ParentRun]:
 
 def follows(dependency: Dependency) -> str:
     """Describe in plain English what a job runs after."""
-    parts = [f"{_OUTCOMES[parent.on]} of {parent.job}" for parent in dependency.parents]
+    parts = [f"{_OUTCOME_WORDS[parent.on]} of {parent.job}" for parent in dependency.parents]
     if dependency.alone:
         return " or ".join(f"every {part}" for part in parts)
     parts = [f"a {part}" for part in parts]

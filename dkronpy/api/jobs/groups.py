@@ -22,10 +22,14 @@ from dkronpy.core.values.fields import check_group_name
 from dkronpy.core.values.scalars import as_whole
 
 MAX_PLACES: Final = 100_000
-_UNDEFINED: Final = ConcurrencyGroup()
+_DEFAULT_GROUP: Final = ConcurrencyGroup()
 _GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
 _MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_PLACES, "default": 1}
 _GroupBody = Annotated[JsonObject, InBody(object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA))]
+
+
+_Runs = dict[tuple[str, int], Execution]
+"""One execution of each run, by the job's name and the run's id."""
 
 
 class GroupUseShape(msgspec.Struct, frozen=True):
@@ -65,16 +69,16 @@ class GroupRoutes(ContextResource, tag="groups"):
     @route("GET /v1/groups", Need.SIGN_IN)
     async def groups(self, request: web.Request) -> list[ConcurrencyGroupShape]:
         """All concurrency groups that are defined or that jobs name. Sorted by name."""
-        visibility, users = self._context.visibility(request), self._users()
-        return [self._shape(name, visibility, *users) for name in sorted(self._names(visibility))]
+        visibility, runs = self._context.visibility(request), self._find_runs()
+        return [self._describe(name, visibility, *runs) for name in sorted(self._visible_names(visibility))]
 
     @route("GET /v1/groups/{group}", Need.SIGN_IN)
     async def group(self, request: web.Request, name: _GroupName) -> ConcurrencyGroupShape:
         """A concurrency group, the runs that hold its places, and those that wait."""
         visibility = self._context.visibility(request)
-        if name not in self._names(visibility):
-            raise _unknown(name)
-        return self._shape(name, visibility, *self._users())
+        if name not in self._visible_names(visibility):
+            raise _no_group(name)
+        return self._describe(name, visibility, *self._find_runs())
 
     @route("PUT /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
     async def define_group(
@@ -90,48 +94,44 @@ class GroupRoutes(ContextResource, tag="groups"):
         parse_field("name", check_group_name, name)
         if body.get("name") not in (None, name):
             raise invalid(("name", f"must be {name!r}, as in the path"))
-        places = validate_count("max", as_whole(body.get("max", 1)), MAX_PLACES)
+        slots = validate_count("max", as_whole(body.get("max", 1)), MAX_PLACES)
         description = parse_field("description", parse_note, body.get("description"))
-        created = await self._catalog.groups.define(name, places, description, by=by(request), take=take)
-        shape = self._shape(name, self._context.visibility(request), *self._users())
+        created = await self._catalog.groups.define(name, slots, description, by=by(request), take=take)
+        shape = self._describe(name, self._context.visibility(request), *self._find_runs())
         return answer(request, shape, status=201 if created else 200)
 
     @route("DELETE /v1/groups/{group}", Need.EDIT_ALL, errors=[409, 503, 507])
     async def undefine_group(self, request: web.Request, name: _GroupName, take: TakeFlag) -> ConcurrencyGroupShape:
         """Delete a concurrency group. If jobs still name it, it allows one run. Returns the group as it was."""
-        shape = self._shape(name, self._context.visibility(request), *self._users())
+        shape = self._describe(name, self._context.visibility(request), *self._find_runs())
         if not await self._catalog.groups.undefine(name, by=by(request), take=take):
-            raise _unknown(name)
+            raise _no_group(name)
         return shape
 
-    def _names(self, visibility: Visibility) -> set[str]:
+    def _visible_names(self, visibility: Visibility) -> set[str]:
         """Return the names of the groups that are defined for the caller's use, or that a visible job names."""
         surroundings = self._context.surroundings_of(visibility)
         return {*filter(surroundings.sees_group, self._mirror.concurrency_groups), *surroundings.named_groups}
 
-    def _users(self) -> tuple[dict[str, dict[tuple[str, int], Execution]], dict[str, dict[tuple[str, int], Execution]]]:
-        """Return the runs that hold places and those that wait for one, by concurrency group."""
-        held: dict[str, dict[tuple[str, int], Execution]] = {}
-        waiting: dict[str, dict[tuple[str, int], Execution]] = {}
+    def _find_runs(self) -> tuple[dict[str, _Runs], dict[str, _Runs]]:
+        """Return the runs that hold a slot and the runs that wait for a slot, by concurrency group."""
+        holding: dict[str, _Runs] = {}
+        waiting: dict[str, _Runs] = {}
         for execution in self._mirror.in_flight():
-            place = (execution.job, execution.group)
+            run = (execution.job, execution.group)
             if execution.concurrency_group:
-                held.setdefault(execution.concurrency_group, {})[place] = execution
+                holding.setdefault(execution.concurrency_group, {})[run] = execution
             elif execution.waits and (job := self._mirror.jobs.get(execution.job)) is not None:
                 for name in job.value.concurrency_groups:
-                    waiting.setdefault(name, {})[place] = execution
-        return held, waiting
+                    waiting.setdefault(name, {})[run] = execution
+        return holding, waiting
 
-    def _shape(
-        self,
-        name: str,
-        visibility: Visibility,
-        held: dict[str, dict[tuple[str, int], Execution]],
-        waiting: dict[str, dict[tuple[str, int], Execution]],
+    def _describe(
+        self, name: str, visibility: Visibility, holding: dict[str, _Runs], waiting: dict[str, _Runs]
     ) -> ConcurrencyGroupShape:
         found = self._mirror.concurrency_groups.get(name)
-        group = _UNDEFINED if found is None else found.value
-        running, queued = held.get(name, {}), waiting.get(name, {})
+        group = _DEFAULT_GROUP if found is None else found.value
+        running, queued = holding.get(name, {}), waiting.get(name, {})
         return ConcurrencyGroupShape(
             name=name,
             max=group.max,
@@ -141,14 +141,14 @@ class GroupRoutes(ContextResource, tag="groups"):
             updated_by=group.by,
             source=group.source,
             removed_from=group.removed_from,
-            running=_holders(running, visibility),
-            waiting=_holders(queued, visibility),
+            running=_describe_runs(running, visibility),
+            waiting=_describe_runs(queued, visibility),
             running_count=len(running),
             waiting_count=len(queued),
         )
 
 
-def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) -> list[GroupUseShape]:
+def _describe_runs(found: _Runs, visibility: Visibility) -> list[GroupUseShape]:
     oldest_first = sorted(found.items(), key=lambda item: item[1].decided)
     return [
         GroupUseShape(job, run, str(run), time_or_null(execution.decided))
@@ -157,5 +157,5 @@ def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) ->
     ]
 
 
-def _unknown(name: str) -> Problem:
+def _no_group(name: str) -> Problem:
     return Problem(404, f"there is no concurrency group {name[:200]!r}: GET /v1/groups lists them")

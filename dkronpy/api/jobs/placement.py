@@ -1,4 +1,4 @@
-"""Where jobs would run now, as far as this server knows."""
+"""Estimates on which nodes jobs would run now, for warnings and explanations on any server."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from dkronpy.core.planner.placement.targeting import Candidates
 
 
 def candidates_of(services: Services) -> Candidates:
-    """Return the nodes to pick from. Those that are alive count as being in session with the leader."""
+    """Return the nodes to pick from. Only the leader knows which are connected, so all live nodes count as
+    connected."""
     members = services.cluster.members()
     return Candidates(members, services.mirror.drains, [member.name for member in members if member.alive])
 
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
-    """Return a function that warns, as (field, message), if the nodes' limits leave none for a job."""
+    """Return a function that warns, as (field, message), if the limits of all matching nodes forbid a job."""
     if not services.mirror.table(services.mirror.keys.node_limits):
         return lambda _job: []
     candidates = candidates_of(services)

@@ -25,6 +25,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.requests import parse_counters
 from dkronpy.core.planner.counters import restored
 from dkronpy.core.values.fields import SpecError
+from dkronpy.storage.catalog.chains import definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Change, Mirror
 from dkronpy.storage.catalog.writers.jobs import Jobs
@@ -36,8 +37,8 @@ log = logging.getLogger(__name__)
 
 
 class JobBackup:
-    """Sorts the items of a backup into `jobs`, with their `counters`, and those that are `refused`. For `members`,
-    see `checked_job`."""
+    """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items. For `members`, see
+    `validate_job`."""
 
     def __init__(
         self, items: Iterable[object], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple
@@ -47,28 +48,28 @@ class JobBackup:
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
         self.refused: list[tuple[str, SpecError | Owned]] = []
-        """The name of each item, or its place if it has none, and what is wrong with it."""
+        """The name of each invalid item, or its index if it has no name, and its error."""
         for index, item in enumerate(items):
             try:
                 self._add(item, mirror)
             except (SpecError, Owned) as error:
                 self.refused.append(((name_in(item) or f"[{index}]")[:64], error))
-        self._batches = self._in_order(mirror)
+        self._batches = self._order_jobs(mirror)
 
     def _add(self, item: object, mirror: Mirror) -> None:
-        stored = mirror.jobs.get(name_in(item) or "")
-        old = None if stored is None else stored.value
+        old = definition(mirror, name_in(item) or "")
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
         job, counters = checked_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
-        if (stored := mirror.jobs.get(job.name)) is not None and stored.value.source:
-            raise Owned.job(stored.value)
+        old = definition(mirror, job.name)  # A name that was too long has been shortened.
+        if old is not None and old.source:
+            raise Owned.job(old)
         self.jobs[job.name], self.counters[job.name] = job, counters
         if not names_shadow(item):
             self._keep_shadow.add(job.name)
 
-    def _in_order(self, mirror: Mirror) -> list[list[str]]:
+    def _order_jobs(self, mirror: Mirror) -> list[list[str]]:
         """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
         while True:
             try:
@@ -81,7 +82,7 @@ class JobBackup:
                         self.refused.append((name, SpecError([(field, message)])))
 
     def require_all(self) -> None:
-        """Raise SpecError or Owned if a job is refused."""
+        """Raise an error if a job is invalid, or is defined by a job directory."""
         if errors := [*self._errors()]:
             raise SpecError(errors[:MAX_ERRORS])
         if self.refused:
@@ -93,7 +94,7 @@ class JobBackup:
                 yield f"{name}.{field}" if field else name, message
 
     async def store(self, writer: Jobs, *, by: str, since: Mapping[str, int]) -> None:
-        """Write the jobs, parents before their dependents. For `since`, by name, see `Jobs.put`."""
+        """Write the jobs, parents before their dependents. `since` has that argument of `writer.put` for each job."""
         for names in self._batches:
             await asyncio.gather(
                 *(
@@ -112,7 +113,6 @@ class JobBackup:
 # ---- The route.
 
 LEADER_WAIT: Final = 5.0
-"""Seconds that the leader has to add the counters of existing jobs before the response is sent."""
 
 
 class RestoreRoutes(ContextResource, tag="jobs"):
@@ -137,47 +137,48 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         await backup.store(self._catalog.jobs, by=by(request), since={})
         if backup.refused:
             log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
-        await self._counted(backup.counters)
+        await self._wait_for_counters(backup.counters)
         provisions = self._context.provisions
         jobs = unhurried(backup.jobs.items())
-        results = [_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
+        results = [_format_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
         results += [f"fail create {name}: {error}" for name, error in backup.refused]
         # As in Dkron, the response is a JSON string that contains a JSON list.
         return encode(results).decode()
 
-    async def _counted(self, counters: dict[str, JobState]) -> None:
-        """Wait until the leader has added the counters to the jobs that had some, so that the next request shows
-        them. Without a leader, this ends after a while, and the next leader adds them."""
+    async def _wait_for_counters(self, counters: dict[str, JobState]) -> None:
+        """Wait until the leader has added the backup's counters to existing jobs, so that the next request shows them.
+        Without a leader, the wait times out, and the next leader adds them."""
 
-        def lacks(name: str) -> bool:
+        def is_pending(name: str) -> bool:
             state = state_of(self._mirror, name)
             return restored(state, counters[name]) != state
 
-        def changed(changes: Sequence[Change]) -> None:
+        def on_change(changes: Sequence[Change]) -> None:
             written = {change.name for change in changes if change.kind == "states"}
-            left.difference_update([name for name in written & left if not lacks(name)])
-            if not left:
+            pending.difference_update([name for name in written & pending if not is_pending(name)])
+            if not pending:
                 complete.set()
 
         complete = asyncio.Event()
-        if left := set(filter(lacks, counters)):
-            unsubscribe = self._mirror.subscribe(changed)
+        if pending := set(filter(is_pending, counters)):
+            unsubscribe = self._mirror.subscribe(on_change)
             try:
                 async with asyncio.timeout(LEADER_WAIT):
                     await complete.wait()
             except TimeoutError:
-                log.warning("no leader has added the counters of %d restored jobs yet", len(left))
+                log.warning("no leader has added the counters of %d restored jobs yet", len(pending))
             finally:
                 unsubscribe()
 
 
-def _success(name: str, lacks: Sequence[str]) -> str:
-    """Warnings are only added on request, because scripts for Dkron take the rest of the item for the name."""
+def _format_success(name: str, lacks: Sequence[str]) -> str:
+    """Return a stored job's item. Warnings are opt-in, because Dkron's scripts read the rest of the item as the
+    name."""
     return f"success create {name}" + (f" (warning: {'; '.join(lacks)})" if lacks else "")
 
 
-async def _file(request: web.Request) -> bytes:
-    """Return the uploaded backup: the field `file` of a form, or the whole body. Raises Problem 400 or 413."""
+async def _read_upload(request: web.Request) -> bytes:
+    """Return the uploaded backup: the field `file` of a form, or the whole body. Raises HttpError 400 or 413."""
     request = request.clone(client_max_size=MAX_BODY)
     if not request.content_type.startswith("multipart/"):
         return await read_body(request)
@@ -185,13 +186,13 @@ async def _file(request: web.Request) -> bytes:
         form = await request.multipart()
         while (part := await form.next()) is not None:
             if isinstance(part, BodyPartReader) and part.name == "file":
-                return await _whole(part)
+                return await _read_part(part)
     except (ValueError, web.HTTPBadRequest, HttpProcessingError) as error:
         raise Problem(400, f"the form can't be read: {' '.join(str(error).split())[:300]}") from None
     raise invalid(("file", "is missing: send the backup as the form's field 'file', or as the body"))
 
 
-async def _whole(part: BodyPartReader) -> bytes:
+async def _read_part(part: BodyPartReader) -> bytes:
     read = bytearray()
     while chunk := await part.read_chunk():
         read += chunk
@@ -200,4 +201,4 @@ async def _whole(part: BodyPartReader) -> bytes:
     return bytes(read)
 
 
-_Upload = Annotated[bytes, InBody(array_of(schema_ref("JobDefinition")), _file, required=True)]
+_Upload = Annotated[bytes, InBody(array_of(schema_ref("JobDefinition")), _read_upload, required=True)]

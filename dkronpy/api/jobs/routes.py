@@ -16,7 +16,7 @@ from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonOb
 from dkronpy.api.base.idempotency import gone
 from dkronpy.api.base.job_json import NEVER, unhurried
 from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
-from dkronpy.api.base.query import Named, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
+from dkronpy.api.base.query import Alias, OptionalText, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.requests import (
     PRECONDITIONS,
     as_object,
@@ -39,18 +39,18 @@ from dkronpy.core.model.parameter import given
 from dkronpy.core.model.records import Deed, TriggerRecord
 from dkronpy.core.model.requests import TriggerSpec, parse_trigger, to_trigger
 from dkronpy.core.model.unknown_fields import MAX_FOUND, unknown_fields
-from dkronpy.core.options import processors
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import stand_ins, with_hidden
-from dkronpy.core.planner.dkron_compat import lenient, with_plain_keys
+from dkronpy.core.planner.dkron_compat import with_plain_keys
 from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writers.jobs import Written, parent_errors
 
-_ANSWERED: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
-"""The fields of answers, which clients may send back."""
+_RESPONSE_FIELDS: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
+"""Clients may send the fields of a response back without a warning."""
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
 _STATE_SORTS: Final = ("status", "success_count", "error_count", "last_success", "last_error")
 _SORTS: Final = ("id", "name", *_DEFINITION_SORTS, *_STATE_SORTS, "next")
@@ -61,7 +61,7 @@ _BODY_DOC: Final = Doc(
 )
 _WholeJob = Annotated[bytes, InBody(schema_ref("JobDefinition"), read_body, required=True), _BODY_DOC]
 _JobFields = Annotated[bytes, InBody(schema_ref("JobFields"), read_body, required=True), _BODY_DOC]
-_RunOnCreate = Annotated[TextFlag, Named("runoncreate"), Doc("Run the job as soon as it is stored.")]
+_RunOnCreate = Annotated[TextFlag, Alias("runoncreate"), Doc("Run the job as soon as it is stored.")]
 _EXTRA_FIELDS: Final = {"run": schema_ref("Run"), "warnings": schema_ref("Warnings")}
 _WRITTEN_DOC: Final = Doc("The stored job, with any warnings; with `runoncreate` also the group of its run.")
 _LOCATION: Final = HttpHeader("Location", required=True)
@@ -70,24 +70,25 @@ _TriggeredJob = Annotated[web.Response, extended_json("Job", "run", **_EXTRA_FIE
 
 
 class _JobPage(msgspec.Struct, kw_only=True):
-    sort: Annotated[str, choice(_SORTS), Named("_sort")] = "name"
+    sort: Annotated[str, choice(_SORTS), Alias("_sort")] = "name"
     order: SortOrder = "ASC"
-    start: Annotated[int | None, integer(), Named("_start")]
+    start: Annotated[int | None, integer(), Alias("_start")]
     """First job of the slice, counted from 0."""
-    end: Annotated[int | None, integer(), Named("_end")]
+    end: Annotated[int | None, integer(), Alias("_end")]
     """The slice ends before this job."""
 
 
 class JobRoutes(ContextResource, tag="jobs"):
-    def _run_again(self, request: web.Request, deed: Deed) -> web.Response:
-        return self._ran(request, self._job_of(request, deed), int(deed.id))
+    def _replay_run(self, request: web.Request, replayed: Deed) -> web.Response:
+        return self._respond_run(request, self._replayed_job(request, replayed), int(replayed.id))
 
-    def _written_again(self, request: web.Request, deed: Deed, status: int = 200) -> web.Response:
-        written = Written(self._job_of(request, deed), deed.created, int(deed.id) if deed.id else None)
-        return self._written(request, written, status=201 if deed.created else status)
+    def _replay_write(self, request: web.Request, replayed: Deed, status: int = 200) -> web.Response:
+        group = int(replayed.id) if replayed.id else None
+        written = Written(self._replayed_job(request, replayed), replayed.created, group)
+        return self._respond(request, written, status=201 if replayed.created else status)
 
-    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        return self._written_again(request, deed, status=201)
+    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+        return self._replay_write(request, replayed, status=201)
 
     @route("GET /v1/jobs/{job}", Need.VIEW)
     async def get_job(self, request: web.Request, stored: ExistingJob) -> Annotated[JsonResponse[JobDocument], ETAG]:
@@ -109,11 +110,10 @@ class JobRoutes(ContextResource, tag="jobs"):
             `tag`, `group`, `calendar`, `metadata` (by key) or `metadata[KEY]`.
         folder: With `by`: only jobs in this folder. If empty, jobs that are in none."""
         visibility = self._context.visibility(request)
+        # The unfiltered list is cached as a whole.
         if "?" not in request.raw_path:
-            count = len(visibility.jobs)
-            return answer_bytes(
-                request, await self._context.job_json.all(visibility), headers={"X-Total-Count": str(count)}
-            )
+            headers = {"X-Total-Count": str(len(visibility.jobs))}
+            return answer_bytes(request, await self._context.job_json.all(visibility), headers=headers)
         jobs = filters().select(request, self._context)
         if by is not None or folder is not None:
             folders = folders_by(by or "", visibility.jobs)
@@ -121,54 +121,54 @@ class JobRoutes(ContextResource, tag="jobs"):
         body = await self._context.job_json.array(await self._sort_and_slice(jobs, page()), visibility)
         return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
-    @route("POST /v1/jobs", Need.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_created_again)
+    @route("POST /v1/jobs", Need.EDIT, status=201, errors=[409], headers=PRECONDITIONS, replay=_replay_creation)
     async def create_job(self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _WrittenJob:
         """Create or replace a job. A replaced job keeps its counters and dependents.
 
         Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named
         in `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH."""
-        return await self._put(request, *_job_in(body), status=201, take=take, run=run)
+        return await self._put(request, *_decode_job(body), status=201, take=take, run=run)
 
-    @route("PATCH /v1/jobs", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again, documented=["take"])
+    @route("PATCH /v1/jobs", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write, documented=["take"])
     async def patch_named_job(
         self, request: web.Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
         """Merge the body into the job that it names (RFC 7396), or create the job.
 
         201: The job is new."""
-        data, notes = _job_in(body or b"{}")
+        data, notes = _decode_job(body or b"{}")
         name = name_in(data)
         if name is None or name not in self._context.visibility(request).jobs:
             return await self._put(request, data, notes, status=201, take=take, run=run)
         return await self._patch(request, name, data, notes, take=take)
 
-    @route("PUT /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    @route("PUT /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def replace_job(
         self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag, run: _RunOnCreate
     ) -> _WrittenJob:
         """Create or replace the job. The body must not contain another name.
 
         201: The job is new."""
-        data, notes = _job_in(body or b"{}")
-        _same_name(data, name)
+        data, notes = _decode_job(body or b"{}")
+        _check_same_name(data, name)
         return await self._put(request, {**data, "name": name}, notes, status=200, take=take, run=run)
 
-    @route("PATCH /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    @route("PATCH /v1/jobs/{job}", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def patch_job(self, request: web.Request, name: JobName, body: _JobFields, take: TakeFlag) -> _WrittenJob:
         """Merge the body into the job (RFC 7396). null resets a field to its default."""
-        return await self._patch(request, name, *_job_in(body or b"{}"), take=take)
+        return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
     async def _patch(self, request: web.Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _WrittenJob:
-        _same_name(data, name)
+        _check_same_name(data, name)
         expect = expected_revision(request, self._context.job(name).revision)
         amended = Notes()
 
         def change(old: Job) -> Job:
-            job, amended[:] = self._checked(request, self._context.surroundings(request), merged(old, data), old)
+            job, amended[:] = self._validate(request, self._context.surroundings(request), merged(old, data), old)
             return job
 
         written = await self._catalog.jobs.change(name, change, by=by(request), expect=expect, take=take)
-        return self._written(request, written, status=200, warnings=_warnings(written, data, notes + amended))
+        return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
 
     @route("DELETE /v1/jobs/{job}", Need.EDIT, errors=[409, 503, 507], headers=PRECONDITIONS)
     async def delete_job(self, request: web.Request, name: JobName, take: TakeFlag) -> JsonResponse[JobDocument]:
@@ -181,17 +181,17 @@ class JobRoutes(ContextResource, tag="jobs"):
         await self._catalog.jobs.delete(name, by=by(request), expect=expect, take=take, sees=sees)
         return answer_bytes(request, body)
 
-    @route("POST /v1/jobs/{job}/toggle", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_written_again)
+    @route("POST /v1/jobs/{job}/toggle", Need.EDIT, errors=[409], headers=PRECONDITIONS, replay=_replay_write)
     async def toggle_job(self, request: web.Request, name: JobName) -> _WrittenJob:
         """Disable an enabled job, or enable a disabled one."""
         expect = expected_revision(request, self._context.job(name).revision)
         written = await self._catalog.jobs.change(
-            name, lambda job: writable(request, job, _toggled(job)), by=by(request), expect=expect
+            name, lambda job: writable(request, job, _toggle(job)), by=by(request), expect=expect
         )
-        return self._written(request, written, status=200)
+        return self._respond(request, written, status=200)
 
-    @route("POST /v1/jobs/{job}", Need.RUN, replay=_run_again, operation_id="runJobShort")
-    @route("POST /v1/jobs/{job}/run", Need.RUN, replay=_run_again)
+    @route("POST /v1/jobs/{job}", Need.RUN, replay=_replay_run, operation_id="runJobShort")
+    @route("POST /v1/jobs/{job}/run", Need.RUN, replay=_replay_run)
     async def run_job(
         self, request: web.Request, stored: ExistingJob, data: Annotated[JsonObject, InBody(TriggerSpec)]
     ) -> _TriggeredJob:
@@ -206,27 +206,27 @@ class JobRoutes(ContextResource, tag="jobs"):
             leader."""
         name = stored.value.name
         spec = parse_trigger(with_offsets({**data, "timezone": stored.value.timezone}))
-        who, usable = by(request), self._context.usable_secrets(request)
+        author, usable = by(request), self._context.usable_secrets(request)
 
-        def trigger(job: Job, now: int) -> TriggerRecord:
+        def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)
-            return to_trigger(spec, job.parameters, now=now, by=who, usable=usable)
+            return to_trigger(spec, job.parameters, now=now, by=author, usable=usable)
 
         group = await self._catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
-        return self._ran(request, self._mirror.jobs.get(name, stored), group, unknown_fields(TriggerSpec, data))
+        return self._respond_run(request, self._mirror.jobs.get(name, stored), group, unknown_fields(TriggerSpec, data))
 
-    def _ran(
+    def _respond_run(
         self, request: web.Request, stored: Versioned[Job], group: int, warnings: Sequence[tuple[str, str]] = ()
     ) -> web.Response:
         body = _with_warnings(_with_run(self._context.job_body(request, stored), group), warnings)
         return answer_bytes(request, body, headers={"Location": request.path})
 
-    def _job_of(self, request: web.Request, deed: Deed) -> Versioned[Job]:
-        """Raises Problem 410."""
-        stored = self._context.visibility(request).jobs.get(deed.job)
+    def _replayed_job(self, request: web.Request, replayed: Deed) -> Versioned[Job]:
+        """Return the job that a repeated request has written or triggered. Raises HttpError 410 if it is gone."""
+        stored = self._context.visibility(request).jobs.get(replayed.job)
         if stored is None:
-            raise gone(f"job {deed.job!r}")
+            raise gone(f"job {replayed.job!r}")
         return stored
 
     async def _put(
@@ -234,14 +234,15 @@ class JobRoutes(ContextResource, tag="jobs"):
     ) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
         visibility = self._context.visibility(request)
-        surroundings = self._context.surroundings_of(visibility)
+        scope = self._context.surroundings_of(visibility)
         stored = visibility.jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         if stand_ins(data):
-            data = await self._with_hidden(request, data)
-        job, amended = self._checked(request, surroundings, data, old)
+            data = await self._restore_secrets(request, data)
+        job, amended = self._validate(request, scope, data, old)
         if run:
+            # The run gets no values, so this raises an error if a parameter needs one.
             given(job.parameters, {}, {})
         written = await self._catalog.jobs.put(
             job,
@@ -250,50 +251,51 @@ class JobRoutes(ContextResource, tag="jobs"):
             run=run,
             take=take,
             keep_shadow=not names_shadow(data),
+            # The stored job may be hidden from the caller, or may have changed since it was validated.
             check=lambda current: current is old or refuse(self._context.surroundings(request).refusals(current, job)),
         )
-        warnings = _warnings(written, data, notes + amended)
-        return self._written(request, written, status=201 if written.created else status, warnings=warnings)
+        warnings = _collect_warnings(written, data, notes + amended)
+        return self._respond(request, written, status=201 if written.created else status, warnings=warnings)
 
-    async def _with_hidden(self, request: web.Request, data: dict[str, Any]) -> dict[str, Any]:
-        """Return the job with the hidden values that it stands for, each from the newest version that has one and
-        that the caller may edit. So an earlier version can be brought back, also of a deleted job."""
+    async def _restore_secrets(self, request: web.Request, data: dict[str, Any]) -> dict[str, Any]:
+        """Replace the placeholders of secret options by their values, each from the job's newest version that has the
+        value and that the caller may edit. So users can bring back an earlier version, also of a deleted job."""
         try:
             name = check_name(name_in(data) or "")
-        except ValueError:  # the check of the job says so
+        except ValueError:  # The job's validation reports the name.
             return data
         for edit in reversed(await self._catalog.jobs.edits(name)):
             if edit.job is not None and caller(request).access.allows(Need.EDIT, name, edit.job):
                 data = with_hidden(data, edit.job)
         return data
 
-    def _checked(
-        self, request: web.Request, surroundings: Surroundings, data: dict[str, Any], old: Job | None
+    def _validate(
+        self, request: web.Request, scope: Surroundings, data: dict[str, Any], old: Job | None
     ) -> tuple[Job, Notes]:
-        """Return the job if the caller may write it, and what was ignored or changed because Dkron takes it. Programs
-        for Dkron send no conditional requests, but the dashboard and the command line do: these get errors instead."""
-        checked = partial(
+        """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
+        validate = partial(
             checked_job,
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
-            channels=surroundings.possible_channels(self._context.channels),
+            channels=scope.possible_channels(self._context.channels),
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
             members=self._cluster.members,
         )
+        notes = Notes()
         try:
-            job, notes = checked(data), Notes()
+            job = validate(data)
         except SpecError:
+            # Programs for Dkron send no conditional requests. The dashboard and the command line do, and they get
+            # errors instead of amendments.
             if is_conditional(request):
                 raise
-            data, notes = lenient(data)
-            job = checked(data, tolerant=True)
-            notes += processors.check(job.processors)
-        refuse(surroundings.refusals(old, job))
+            job = validate(data, dkron_notes=notes)
+        refuse(scope.refusals(old, job))
         return job, notes
 
-    def _written(
+    def _respond(
         self, request: web.Request, written: Written, *, status: int, warnings: Sequence[tuple[str, str]] = ()
     ) -> web.Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
@@ -324,7 +326,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next(stored) or NEVER
 
 
-def _toggled(job: Job) -> Job:
+def _toggle(job: Job) -> Job:
     return msgspec.structs.replace(job, disabled=not job.disabled)
 
 
@@ -333,15 +335,15 @@ def _with_run(body: bytes, group: int) -> bytes:
     return b'%b,"run":%b}' % (body[:-1], encode(triggered(group)))
 
 
-def _job_in(raw: bytes) -> tuple[dict[str, Any], Notes]:
-    """Return the JSON object in a body, and what was ignored in it. Raises Problem 400."""
+def _decode_job(raw: bytes) -> tuple[dict[str, Any], Notes]:
+    """Return the JSON object in a body, and what was ignored in it. Raises HttpError 400."""
     data, notes = decode_as_go(raw)
     return with_plain_keys(as_object(data)), notes
 
 
-def _warnings(written: Written, data: dict[str, Any], notes: Notes) -> Notes:
+def _collect_warnings(written: Written, data: dict[str, Any], notes: Notes) -> Notes:
     """Return the warnings about a request's `data` and the job that it has become. An unknown field gets only one."""
-    unknown = unknown_fields(Job, data, _ANSWERED)
+    unknown = unknown_fields(Job, data, _RESPONSE_FIELDS)
     fields = dict(unknown)
     return [*unknown, *[note for note in notes if note[0] not in fields][:MAX_FOUND], *warnings_of(written.job.value)]
 
@@ -353,6 +355,6 @@ def _with_warnings(body: bytes, warnings: Sequence[tuple[str, str]]) -> bytes:
     return b'%b,"warnings":%b}' % (body[:-1], msgspec.json.encode([FieldError(*each) for each in warnings]))
 
 
-def _same_name(data: dict[str, Any], name: str) -> None:
+def _check_same_name(data: dict[str, Any], name: str) -> None:
     if data.get("name") is not None and name_in(data) != name:
         raise invalid(("name", f"must be {name!r}, as in the path: jobs can't be renamed, so create a new one"))

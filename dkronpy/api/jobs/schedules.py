@@ -1,4 +1,4 @@
-"""The routes of upcoming fires."""
+"""The routes that show upcoming fires, which are the times when jobs are due, and the jobs' time zones."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Text, validated
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MINUTE, SECOND, format_duration
+from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
 
@@ -79,7 +79,7 @@ class FiresShape(msgspec.Struct, frozen=True):
 
 
 class _PreviewName(Document, frozen=True, gc=False):
-    """The name from which `H` is derived. It need not belong to a job."""
+    """The name whose hash gives the value of `H` in a schedule. It need not belong to a job."""
 
     name: Text = ""
 
@@ -111,23 +111,22 @@ class ScheduleRoutes(ContextResource, tag="schedules"):
         warnings = [FieldError(*mistake) for mistake in schedule_mistakes(job)]
         return msgspec.structs.replace(fires, warnings=warnings or UNSET)
 
-    def _fires(self, job: Job, count: int, early: Sequence[int] = ()) -> FiresShape:
-        """Return the job's schedule in words, the time zone of its (first) schedule and the next fires. Raises Problem
-        400."""
-        schedule = _compiled(job)
+    def _fires(self, job: Job, count: int, early: Sequence[TimeNs] = ()) -> FiresShape:
+        """Return the job's schedule in words, its (first) time zone and its next fires. Raises HttpError 400."""
+        schedule = _compile_schedule(job)
         fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
         return FiresShape(description(job), schedule.zone.name, fires)
 
 
 def next_fires(
-    exclusions: Exclusions, job: Job, schedule: Schedule, now: int, count: int, early: Sequence[int] = ()
+    exclusions: Exclusions, job: Job, schedule: Schedule, now: TimeNs, count: int, early: Sequence[TimeNs] = ()
 ) -> list[FireShape]:
-    """Return the job's next `count` fires after `now` (ns), without excluded ones and those that already ran `early`.
+    """Return the job's next `count` fires after `now`, except excluded fires and the fires that already ran `early`.
     There are fewer if the schedule ends or the job is disabled."""
     fires: list[FireShape] = []
     for previous, fire in pairwise((now, *exclusions.next_fires(job, schedule, now, count, early))):
         described = describe_fire(schedule, fire, previous)
-        dst = described.shift.value if described.shift else _CLOCK_CHANGED if described.clock_changed else None
+        dst = described.shift or (_CLOCK_CHANGED if described.clock_changed else None)
         fires.append(FireShape(rfc3339(fire), described.local, dst))
     return fires
 
@@ -145,8 +144,8 @@ def description(job: Job) -> str:
     return "; and ".join(words)
 
 
-def _compiled(job: Job) -> Schedule:
-    """Return the job's schedule. Raises Problem 400 with every problem in it."""
+def _compile_schedule(job: Job) -> Schedule:
+    """Return the job's schedule. Raises HttpError 400 with every problem in it."""
     schedule, errors = timing(job)
     if errors:
         raise invalid(*errors)
@@ -156,22 +155,21 @@ def _compiled(job: Job) -> Schedule:
 # ---- Finds the next fires of the jobs that are due soonest.
 
 SHOWN: Final = 30
-_PATIENCE: Final = 1 * SECOND
-"""How long (ns) the fires may be out of date after jobs have changed."""
+_MAX_STALENESS_NS: Final = 1 * SECOND
+"""How long the fires may be out of date after jobs have changed."""
 
 
 class NextFires:
-    """The next fires of the jobs that `visibility` shows; None: of all jobs."""
+    """Caches the soonest fires for the dashboard's overview: of the visible jobs, or without a `visibility` of all."""
 
     def __init__(self, mirror: Mirror, job_json: JobJson, visibility: Visibility | None) -> None:
         self._mirror = mirror
         self._job_json = job_json
         self._visibility = visibility
-        self._fires: list[tuple[int, str]] = []
-        """As of `_at`."""
-        self._at = 0
+        self._fires: list[tuple[TimeNs, str]] = []
+        self._found_at = 0
         self._version = -1
-        self._finding: asyncio.Task[None] | None = None
+        self._search_task: asyncio.Task[None] | None = None
         self._overdue: tuple[int, str] | None = None
 
     @property
@@ -180,27 +178,23 @@ class NextFires:
         return self._version >= 0
 
     def close(self) -> None:
-        if self._finding is not None:
-            self._finding.cancel()
+        if self._search_task is not None:
+            self._search_task.cancel()
 
-    def find(self, now: int) -> asyncio.Task[None]:
+    def find(self, now: TimeNs) -> asyncio.Task[None]:
         """Return the task that finds the fires. Starts a new one if the last result is out of date."""
         passed = bool(self._fires) and self._fires[0][0] <= now
-        stale = self._job_json.version != self._version and now - self._at > _PATIENCE
-        if self._finding is None or (self._finding.done() and (passed or stale)):
-            self._finding = asyncio.create_task(self._find(self._job_json.version, now))
-        return self._finding
+        stale = self._job_json.version != self._version and now - self._found_at > _MAX_STALENESS_NS
+        if self._search_task is None or (self._search_task.done() and (passed or stale)):
+            self._search_task = asyncio.create_task(self._find(self._job_json.version, now))
+        return self._search_task
 
-    def soonest(self) -> list[tuple[int, str]]:
-        """Return the last result as (time in ns, job)."""
-        return (
-            self._fires
-            if self._visibility is None
-            else [fire for fire in self._fires if self._visibility.sees(fire[1])]
-        )
+    def soonest(self) -> list[tuple[TimeNs, str]]:
+        """Return the last result as (time, job name)."""
+        return [(fire, job) for fire, job in self._fires if self._visibility is None or self._visibility.sees(job)]
 
-    def lag(self, now: int) -> int:
-        """Return how long (ns) the oldest known fire has been due without being decided."""
+    def lag(self, now: TimeNs) -> DurationNs:
+        """Return how long the oldest known fire has been due without a decision of the leader."""
         cursor = self._mirror.cursor
         decided = (cursor.value.time, cursor.value.job) if cursor is not None else (0, "")
         if self._overdue is None or self._overdue <= decided:
@@ -210,22 +204,21 @@ class NextFires:
             return 0
         return max(now - self._overdue[0], 0)
 
-    async def _find(self, version: int, now: int) -> None:
+    async def _find(self, version: int, now: TimeNs) -> None:
         fires = await self._job_json.upcoming()
         if self._visibility is not None:
             jobs = self._visibility.jobs
             fires = [fire for fire in fires if fire[1] in jobs]
         self._fires = heapq.nsmallest(SHOWN, fires)
-        self._version, self._at = version, now
+        self._version, self._found_at = version, now
 
 
 # ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
 
 MAX_MINUTES: Final = 1440
 MAX_JOBS: Final = 1000
-"""The most jobs that are named."""
-_TURN: Final = 0.01
-"""How many seconds to work before other tasks get a turn."""
+_SLICE_SECONDS: Final = 0.01
+_Minutes = Annotated[int, with_default(integer(1, MAX_MINUTES), 60)]
 
 
 class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
@@ -233,7 +226,7 @@ class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
 
     name: str
     tags: list[str]
-    """As in `tags`."""
+    """The keys in the heatmap's `tags` under which the job is counted."""
     fires: int
     first: Timestamp
 
@@ -253,12 +246,7 @@ class HeatmapShape(msgspec.Struct, frozen=True):
 class HeatmapRoutes(ContextResource, tag="schedules"):
     @route("GET /v1/schedule/heatmap", Need.VIEW)
     async def heatmap(
-        self,
-        request: web.Request,
-        *,
-        minutes: Annotated[int, integer(1, MAX_MINUTES)] = 60,
-        start: QueryTime,
-        jobs: FalseByDefault,
+        self, request: web.Request, minutes: _Minutes, start: QueryTime, jobs: FalseByDefault
     ) -> HeatmapShape:
         """The number of fires in each minute, in total, by node tag and by job.
 
@@ -267,33 +255,33 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
         200: The number of fires per minute, without excluded ones."""
         start = start or self._now()
         start -= start % MINUTE
-        heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
+        heatmap = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadShape] = []
-        turn = time.monotonic() + _TURN
+        turn = time.monotonic() + _SLICE_SECONDS
         for stored in self._context.jobs(request):
-            load = None if stored.value.shadow else self._add(heat, stored.value, start, start + minutes * MINUTE)
-            if load is not None:
+            job = stored.value
+            if not job.shadow and (load := self._add_fires(heatmap, job, start, start + minutes * MINUTE)):
                 loads.append(load)
             if time.monotonic() > turn:
                 await asyncio.sleep(0)
-                turn = time.monotonic() + _TURN
+                turn = time.monotonic() + _SLICE_SECONDS
         if jobs:
             busiest = heapq.nsmallest(MAX_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
-            heat = msgspec.structs.replace(heat, jobs=busiest)
-        return heat
+            heatmap = msgspec.structs.replace(heatmap, jobs=busiest)
+        return heatmap
 
-    def _add(self, heat: HeatmapShape, job: Job, start: int, end: int) -> JobLoadShape | None:
+    def _add_fires(self, heatmap: HeatmapShape, job: Job, start: TimeNs, end: TimeNs) -> JobLoadShape | None:
         """Count the job's fires in [start, end), and return them if there are any."""
         try:
             schedule = compiled(job)
             names = [f"{key}={split_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
         except ValueError:
             return None  # this version can't read the job, so it does not fire
-        rows = [heat.total]
+        rows = [heatmap.total]
         for name in names:
-            if name not in heat.tags:
-                heat.tags[name] = [0] * heat.minutes
-            rows.append(heat.tags[name])
+            if name not in heatmap.tags:
+                heatmap.tags[name] = [0] * heatmap.minutes
+            rows.append(heatmap.tags[name])
         first, total = None, 0
         for fire, count in bursts(job, schedule, self._context.exclusions, start, end):
             if count and first is None:
@@ -310,9 +298,7 @@ class HeatmapRoutes(ContextResource, tag="schedules"):
 class ZoneRoutes(ContextResource, tag="jobs"):
     @route("GET /v1/zones", Need.VIEW)
     async def list_zones(self, request: web.Request) -> dict[str, str]:
-        """The time zones of all jobs that have one of their own.
-
-        200: IANA names, by job."""
+        """The IANA time zones of all jobs that have one of their own, by job."""
         jobs = self._context.visibility(request).jobs
         zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
         return zones

@@ -31,12 +31,12 @@ class JobSearchRoutes(ContextResource, tag="jobs"):
         those where it begins with it, then those where it has all the words."""
         words = filters.search.lower().split()
         jobs = filters.select(request, self._context)
-        best = heapq.nsmallest(limit, jobs, key=lambda stored: _distance(stored.value, words))
+        best = heapq.nsmallest(limit, jobs, key=lambda stored: _rank(stored.value, words))
         body = await self._context.job_json.array(best, self._context.visibility(request))
         return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
 
-def _distance(job: Job, words: Sequence[str]) -> int:
+def _rank(job: Job, words: Sequence[str]) -> int:
     """Return 0 if the words are the job's name or display name, 1 if they begin it, 2 if they are in it, or else 3."""
     name, title = job.name, job.displayname.lower()
     as_name, as_title = "-".join(words), " ".join(words)

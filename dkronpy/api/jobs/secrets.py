@@ -23,18 +23,17 @@ from dkronpy.core.values.fields import Text, check_env_value
 from dkronpy.runner.secret_values import SHORTEST
 
 LONGEST: Final = 20_000
-"""The most characters in a secret."""
 
 
-class _Written(Document, frozen=True, gc=False):
-    """What users write. None keeps what is stored."""
+class _SecretRequest(Document, frozen=True, gc=False):
+    """The body of a request that writes a secret. A field that is None keeps its stored value."""
 
     value: Annotated[str, Field(min_length=1, max_length=LONGEST), AfterValidator(check_env_value)] | None = None
     """A new secret needs it."""
     description: Text | None = None
 
 
-_SecretBody = DeferredBody[Annotated[_Written, InBody(no_synonyms=("value", "description"))]]
+_SecretBody = DeferredBody[Annotated[_SecretRequest, InBody(no_synonyms=("value", "description"))]]
 
 
 class SecretShape(msgspec.Struct, frozen=True):
@@ -50,9 +49,9 @@ class SecretShape(msgspec.Struct, frozen=True):
     """Only after a write."""
 
 
-def check_covered(request: web.Request, name: str, need: Need) -> None:
-    """Raise Problem 403 unless the caller's roles cover a secret of this name."""
-    if not caller(request).access.allows(need, name):
+def check_covered(request: web.Request, name: str, permission: Need) -> None:
+    """Raise HttpError 403 unless the caller's roles cover a secret of this name."""
+    if not caller(request).access.allows(permission, name):
         fix = "it must match the field jobs of one of them, which GET /v1/whoami lists"
         raise Problem(403, f"your roles cover no secret of the name {name!r}: {fix}")
 
@@ -64,7 +63,8 @@ class SecretRoutes(ContextResource, tag="jobs"):
         users = self._catalog.secrets.users()
         usable = self._context.usable_secrets(request)
         return [
-            self._shape(request, name, self._mirror.secrets[name].value, users.get(name, ())) for name in sorted(usable)
+            self._describe(request, name, self._mirror.secrets[name].value, users.get(name, ()))
+            for name in sorted(usable)
         ]
 
     @route("PUT /v1/secrets/{secret}", Need.EDIT, errors=[503, 507], headers=[IF_NONE_MATCH])
@@ -79,13 +79,11 @@ class SecretRoutes(ContextResource, tag="jobs"):
         200: The secret, as changed.
         201: The new secret."""
         check_covered(request, name, Need.EDIT)
-        written = await read_secret()
+        body = await read_secret()
         create = request.headers.get("If-None-Match") == "*"
-        old, new = await self._catalog.secrets.put(
-            name, written.value, written.description, by=by(request), create=create
-        )
-        shape = self._shape(request, name, new, self._catalog.secrets.users().get(name, ()))
-        if written.value is not None and len(written.value) < SHORTEST:
+        old, new = await self._catalog.secrets.put(name, body.value, body.description, by=by(request), create=create)
+        shape = self._describe(request, name, new, self._catalog.secrets.users().get(name, ()))
+        if body.value is not None and len(body.value) < SHORTEST:
             what = f"has fewer than {SHORTEST} characters, so it is not masked in the output of jobs"
             shape = msgspec.structs.replace(shape, warnings=[FieldError("value", what)])
         return answer(request, shape, status=201 if old is None else 200)
@@ -98,8 +96,8 @@ class SecretRoutes(ContextResource, tag="jobs"):
             old = await self._catalog.secrets.delete(name, by=by(request), sees=self._context.visibility(request).sees)
         if old is None:
             raise Problem(404, no_secret(name))
-        return self._shape(request, name, old, ())
+        return self._describe(request, name, old, ())
 
-    def _shape(self, request: web.Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretShape:
+    def _describe(self, request: web.Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretShape:
         jobs = tuple(filter(self._context.visibility(request).sees, users))
         return SecretShape(name, record.description, time_or_null(record.since), record.by, jobs)

@@ -1,4 +1,4 @@
-"""Checks the jobs of requests, one or many."""
+"""Validates the jobs in requests, backups and imports, and orders many jobs so that parents are written first."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import text_of
-from dkronpy.core.values.units import parse_bytes
+from dkronpy.core.values.units import TimeNs, parse_bytes
 from dkronpy.storage.catalog.job_names import other_name
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
@@ -43,17 +43,18 @@ from dkronpy.storage.catalog.writing import JobError
 # calendars and the current time.
 
 MAX_JOB: Final = 128_000
-"""The most bytes in a stored definition. Its commit contains it twice: as the job and as the edit."""
+"""The size of a job is limited because its commit contains it twice: as the job and as the edit."""
 LEAST_MEMORY: Final = 1 << 20
-"""A `mem_limit` (bytes) below this is probably meant in megabytes."""
-_BEFORE_SHADOWS: Final = frozenset({"0.1.0", "0.2.0"})
-"""The releases that ignore the field `shadow` in a request."""
+"""A `mem_limit` below this is probably meant in megabytes."""
+_OUTDATED_RELEASES: Final = frozenset({"0.1.0", "0.2.0"})
+"""The releases that would ignore the field `shadow` and the newer options of executors, and run the job anyway."""
+_PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
 
 
 def checked_job(
     data: object,
     *,
-    now: int,
+    now: TimeNs,
     old: Job | None = None,
     calendars: Container[str] | None = None,
     channels: Container[str] | None = None,
@@ -61,34 +62,34 @@ def checked_job(
     parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
     members: Callable[[], Iterable[Member]] = tuple,
     restoring: bool = False,
-    tolerant: bool = False,
+    dkron_notes: list[tuple[str, str]] | None = None,
 ) -> Job:
-    """Return the job that a decoded JSON object describes.
+    """Return the job that a decoded JSON object describes. Raises SpecError with every problem.
 
-    `old` is the current job of that name. An unchanged schedule may be in the past, a new one may not. If `calendars`,
-    `channels` or `secrets` are given, the job may only name these. `parents` returns what is wrong with the job's
-    parents. Processors and the executor's options must be valid, except those of `old`. If `tolerant`, as for a
-    request to Dkron, only the processors of packages must, and the executor only if the job has options for it.
-    Without the field `shadow`, the job keeps that of `old`. It only becomes a shadow if the servers among the `members`
-    know what that is. An option that stands for a hidden value gets that of `old`.
+    `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
+    and it supplies a missing field `shadow` and the values for placeholders of secrets. If `calendars`, `channels` or
+    `secrets` are given, the job may only name these. `parents` returns the errors in the job's parents. `members`
+    returns the nodes, whose servers must all support the job's fields.
 
-    When `restoring` a backup or another system's job, everything that Dkron could store is taken (`lenient`), even if
-    its runs will fail. Only an unknown executor is not.
-
-    Raises SpecError with every problem."""
-    if restoring and isinstance(data, dict):
-        data, _ = lenient(with_plain_keys(data), stored=True)
+    With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
+    only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
+    a backup or import, whatever Dkron could store is accepted, even if its runs will fail, except an unknown
+    executor."""
+    tolerant = dkron_notes is not None
+    amendments = list[tuple[str, str]]()
+    if (restoring or tolerant) and isinstance(data, dict):
+        data, amendments = lenient(with_plain_keys(data), stored=restoring)
     if isinstance(data, dict) and stand_ins(data):
         data = data if old is None else with_hidden(data, old)
         if lost := [(field, NOTHING_HIDDEN) for field in stand_ins(data)]:
             raise SpecError(lost)
     data, unreadable = _with_offsets(data)
 
-    def further(job: Job) -> Iterator[tuple[str, str]]:
+    def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring)
         schedule, errors = timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
-        unchanged = old is not None and _timing(old) == _timing(job)
+        unchanged = old is not None and _schedule_fields(old) == _schedule_fields(job)
         if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
             yield "schedule", f"{job.schedule!r} is in the past: write a future time"
         yield from _reference_errors(job, calendars, channels)
@@ -96,13 +97,9 @@ def checked_job(
             yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
         if job.parents:
             yield from ((error.field, str(error)) for error in parents(job))
-        if job.shadow and not (old is not None and old.shadow) and (names := servers_before_shadows(members())):
-            yield "shadow", f"servers of an earlier release don't know shadows: upgrade {', '.join(names)} first"
-        if not restoring and (option := later_option(job.executor, job.executor_config)):
-            known = old is not None and later_option(old.executor, old.executor_config) == option
-            if not known and (names := servers_before_shadows(members())):
-                fix = f"upgrade {', '.join(names)} first"
-                yield f"executor_config.{option}", f"servers of an earlier release don't know {in_words(option)}: {fix}"
+        for field, feature in _newly_used_features(job, old, restoring=restoring):
+            if names := servers_before_shadows(members()):
+                yield field, f"servers of an earlier release don't know {feature}: upgrade {', '.join(names)} first"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
@@ -112,25 +109,36 @@ def checked_job(
             except ValueError as error:
                 yield f"tags.{tag}", str(error)
 
-    job = parse_job(data, further)
+    job = parse_job(data, find_errors)
     if len(msgspec.json.encode(job)) > MAX_JOB:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB} bytes are allowed")])
+    if dkron_notes is not None:
+        dkron_notes += [*amendments, *check(job.processors)]
     return job if names_shadow(data) else kept_shadow(job, old)
 
 
 def names_shadow(data: object) -> bool:
-    """Whether a job's decoded JSON object says if the job is a shadow."""
+    """Whether a job's decoded JSON object sets `shadow`, with which fires are recorded but start nothing."""
     return isinstance(data, dict) and data.get("shadow") is not None
 
 
+def _newly_used_features(job: Job, old: Job | None, *, restoring: bool) -> Iterator[tuple[str, str]]:
+    """Yield (field, description) for each feature that the job begins to use and that outdated servers lack."""
+    if job.shadow and not (old is not None and old.shadow):
+        yield "shadow", "shadows"
+    option = later_option(job.executor, job.executor_config)
+    if option and not restoring and (old is None or later_option(old.executor, old.executor_config) != option):
+        yield f"executor_config.{option}", in_words(option)
+
+
 def servers_before_shadows(members: Iterable[Member]) -> list[str]:
-    """Return the names of the servers that would take a shadow for a job to run. Those that may come back count."""
+    """Return the names of the servers that run an outdated release, including failed servers that may come back."""
     servers = expected({"dkron_server": "true"}, members)
-    return [server.name for server in servers if server.tags.get("dkron_version") in _BEFORE_SHADOWS]
+    return [server.name for server in servers if server.tags.get("dkron_version") in _OUTDATED_RELEASES]
 
 
 def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bool) -> executors.Problems:
-    """Return what is wrong with the executor and its options, unless the job is stored although its runs will fail."""
+    """Return the errors in the executor and its options, unless they are unchanged or accepted for Dkron's sake."""
     if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
         return []
     excused = restoring or (tolerant and not job.executor_config)
@@ -140,8 +148,7 @@ def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bo
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
-    """Return a job's JSON object with its times in RFC 3339. If some can't be read, return it without times, and these
-    problems."""
+    """Return a job's JSON object with its times in RFC 3339, and any errors in them. Errors remove all times."""
     try:
         return with_offsets(data), []
     except SpecError as error:
@@ -161,22 +168,23 @@ def timing(job: Job) -> tuple[Schedule, list[tuple[str, str]]]:
                 blackout_spans(job.blackouts, job.timezone)
         except ScheduleError as error:
             errors.append((error.field, str(error)))
-            job = _without(job, error.field)
+            # Compiling stops at the first error, so reset the invalid field and look for further errors.
+            job = _reset_field(job, error.field)
         else:
             return schedule, errors
 
 
-_HARMLESS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}
+_VALID_DEFAULTS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}
 
 
-def _without(job: Job, field: str) -> Job:
-    """Return the job with a harmless value in a field such as `schedules.0.timezone`."""
+def _reset_field(job: Job, field: str) -> Job:
+    """Return the job with a valid value in a field such as `schedules.0.timezone`."""
     first, *place = field.split(".")
     if not place:
-        return msgspec.structs.replace(job, **{first: _HARMLESS[first]})
+        return msgspec.structs.replace(job, **{first: _VALID_DEFAULTS[first]})
     index, name = int(place[0]), place[1]
     entries = getattr(job, first)
-    entry = msgspec.structs.replace(entries[index], **{name: _HARMLESS[name]})
+    entry = msgspec.structs.replace(entries[index], **{name: _VALID_DEFAULTS[name]})
     return msgspec.structs.replace(job, **{first: (*entries[:index], entry, *entries[index + 1 :])})
 
 
@@ -202,9 +210,9 @@ def warnings_of(job: Job) -> list[tuple[str, str]]:
             f"{limit} is less than most programs need, and a run that uses more is killed: write a size such as 512MB"
         )
         warnings.append(("executor_config.mem_limit", message))
-    if strange := lookalike(command):
-        plain = "quotes" if strange in "“”„‘‚" else "hyphens" if strange in "–—" else "blanks"
-        message = f"contains {strange!r}, which programs don't understand: write plain {plain}"
+    if character := lookalike(command):
+        plain = _PLAIN_CHARACTERS.get(character, "blanks")
+        message = f"contains {character!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
     if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (syntax := shell_syntax(command)):
         warnings.append(("executor_config.command", needs_shell(syntax)))
@@ -214,7 +222,7 @@ def warnings_of(job: Job) -> list[tuple[str, str]]:
 def _reference_errors(
     job: Job, calendars: Container[str] | None, channels: Container[str] | None
 ) -> Iterator[tuple[str, str]]:
-    """Yield the calendars and channels that the job names but that don't exist. None: do not check these."""
+    """Yield an error for each calendar and channel that the job names but that doesn't exist. None skips a check."""
     for index, name in enumerate(job.calendars):
         if calendars is not None and name not in calendars:
             yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
@@ -256,11 +264,11 @@ def merge(target: Any, patch: Any) -> Any:
     return result
 
 
-def _timing(job: Job) -> object:
+def _schedule_fields(job: Job) -> object:
     return job.schedule, job.schedules, job.timezone
 
 
-def _is_past(schedule: Schedule, now: int) -> bool:
+def _is_past(schedule: Schedule, now: TimeNs) -> bool:
     """Whether the last fire of the schedule has passed, including the grace period of `@after`."""
     last = schedule.next(0) if first_after(schedule, now) is None else None
     return last is not None and last + (schedule.grace or 0) <= now
@@ -269,11 +277,8 @@ def _is_past(schedule: Schedule, now: int) -> bool:
 # ---- What requests with many jobs have in common: their size, and the order in which jobs are written.
 
 MAX_BODY: Final = 64 << 20
-"""The most bytes in a request."""
 MAX_ERRORS: Final = 1000
-"""The most errors in a response."""
-_AT_ONCE: Final = 64
-"""How many jobs are written at the same time."""
+_BATCH_JOBS: Final = 64
 
 
 def batches(
@@ -283,11 +288,11 @@ def batches(
     coming: Container[str] = (),
     sees: Callable[[str, str], bool] = lambda _job, _parent: True,
 ) -> list[list[str]]:
-    """Return the names of the jobs in lists to be written one after the other. The jobs of a list can be written at the
-    same time: their parents are stored or in an earlier list.
+    """Return the names of the jobs in batches to be written one after the other. The jobs of a batch can be written at
+    the same time, because their parents are stored or in an earlier batch.
 
-    `path` returns where the request has a job. Jobs that are `coming` count as stored. `sees` tells whether the author
-    may know that a job has a parent; others count as missing. Raises SpecError if parents are missing, too many, or
+    `path` returns a job's position in the request, for errors. Jobs that are `coming` count as stored. A parent that
+    `sees(job, parent)` hides from the author counts as missing. Raises SpecError if parents are missing, too many, or
     form a loop."""
     stored = mirror.jobs
 
@@ -322,4 +327,4 @@ def batches(
         raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
     if errors:
         raise SpecError(errors[:MAX_ERRORS])
-    return [names[start : start + _AT_ONCE] for names in layers for start in range(0, len(names), _AT_ONCE)]
+    return [names[start : start + _BATCH_JOBS] for names in layers for start in range(0, len(names), _BATCH_JOBS)]

@@ -1,4 +1,4 @@
-"""/v1/backfills and /v1/jobs/{job}/backfill: start, list and cancel backfills."""
+"""The routes that start, list and cancel backfills. A backfill runs a job for past times of its schedule (fires)."""
 
 from __future__ import annotations
 
@@ -38,15 +38,13 @@ from dkronpy.core.schedule.zones import with_offsets
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, SpecError, Time, validated
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Versioned
 from dkronpy.storage.catalog.writing import check_startable
 from dkronpy.storage.history.contract import Query
 
 MAX_PARALLEL: Final = 100
-_PAGE: Final = 1000
-"""How many executions are read from the history at a time."""
 
 
 class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
@@ -59,9 +57,9 @@ class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
     dry_run: bool = False
 
 
-def _parse(data: dict[str, Any], now: int) -> tuple[BackfillRequest, int, int]:
-    """Return the request and its range (start, end] in ns. The default of `to` is now. Times without an offset are in
-    the `timezone` of the data. Raises SpecError."""
+def _parse(data: dict[str, Any], now: TimeNs) -> tuple[BackfillRequest, TimeNs, TimeNs]:
+    """Return the request and its range (start, end]. The default of `to` is now. Times without an offset are in the
+    `timezone` of the data. Raises SpecError."""
     check_names(data, ("from", "to"))
     spec = validated(BackfillRequest, with_offsets(data))
     if spec.start is None:
@@ -125,27 +123,27 @@ _CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceShape], HttpHeader(
 
 
 class BackfillRoutes(ContextResource, tag="jobs"):
-    def _asked_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._mirror.backfills.get(deed.job)
-        if stored is None or str(stored.value.since) != deed.id:
+    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+        stored = self._mirror.backfills.get(replayed.job)
+        if stored is None or str(stored.value.since) != replayed.id:
             raise gone("its backfill")
-        left_out = {LeftOut(reason): count for reason, count in deed.left_out.items()}
-        return self._asked(request, deed.job, stored.value, left_out)
+        left_out = {LeftOut(reason): count for reason, count in replayed.left_out.items()}
+        return self._respond_created(request, replayed.job, stored.value, left_out)
 
     @route("GET /v1/backfills", Need.VIEW)
     async def backfills(self, request: web.Request) -> list[BackfillShape]:
         """The newest backfill of each job that has had one, the latest first."""
-        stored = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
+        stored = ((name, self._find_newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
         backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
         backfills.sort(key=lambda item: -item[1].since)
-        return [self._shape(*item) for item in backfills]
+        return [self._describe(*item) for item in backfills]
 
     @route("GET /v1/jobs/{job}/backfill", Need.VIEW)
     async def get_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
         """The job's newest backfill and its progress."""
-        return self._shape(name, self._held(name).value)
+        return self._describe(name, self._require_newest(name).value)
 
-    @route("POST /v1/jobs/{job}/backfill", Need.RUN, errors=[409], responses=_CREATED, replay=_asked_again)
+    @route("POST /v1/jobs/{job}/backfill", Need.RUN, errors=[409], responses=_CREATED, replay=_replay_creation)
     async def ask_backfill(
         self, request: web.Request, job: ExistingJob, data: _BackfillBody
     ) -> JsonResponse[BackfillChoiceShape]:
@@ -159,7 +157,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         200: This was a dry run, or there is nothing to run.
         201: The backfill has been created."""
         name = job.value.name
-        there, old = self._mirror.backfills.get(name), self._newest(job.value)
+        record, old = self._mirror.backfills.get(name), self._find_newest(job.value)
         now = self._now()
         spec, start, end = _parse({**data, "timezone": job.value.timezone}, now)
         check_startable(job.value)
@@ -173,8 +171,9 @@ class BackfillRoutes(ContextResource, tag="jobs"):
                     409, f"a backfill of job {name!r} is still running: wait until it has ended, or cancel it"
                 )
             before = old.value.ranges(progress.started)
-        choice = await self._choose(job.value, start, end, spec.policy, before, later=old is not None)
-        wanted = Backfill(
+        choice = await self._select_fires(job.value, start, end, spec.policy, before, later=old is not None)
+        backfill = Backfill(
+            # This time identifies the backfill, so it must exceed the previous one even if clocks differ.
             max(now, job.value.created, 0 if old is None else old.value.since + 1),
             by(request),
             start,
@@ -187,45 +186,51 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         if spec.dry_run or not choice.fires:
             return answer(request, BackfillChoiceShape([*map(rfc3339, choice.fires)], choice.left_out, None))
         left_out = {reason.value: count for reason, count in choice.left_out.items()}
-        if not await self._catalog.backfills.put(wanted, job, there, left_out):
+        if not await self._catalog.backfills.put(backfill, job, record, left_out):
             raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
-        return self._asked(request, name, wanted, choice.left_out)
+        return self._respond_created(request, name, backfill, choice.left_out)
 
-    def _asked(
+    def _respond_created(
         self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]
     ) -> JsonResponse[BackfillChoiceShape]:
-        chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._shape(name, backfill))
+        chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._describe(name, backfill))
         return answer(request, chosen, status=201, headers={"Location": request.path})
 
     @route("DELETE /v1/jobs/{job}/backfill", Need.RUN, errors=[409, 503, 507])
     async def cancel_backfill(self, request: web.Request, name: JobName) -> BackfillShape:
         """Start no more fires of the job's backfill. Runs in flight continue."""
-        stored = self._held(name)
+        stored = self._require_newest(name)
         if progress_of(stored.value, state_of(self._mirror, name)).ended:
             raise Problem(409, f"the backfill of job {name!r} has already ended")
         cancelled = await self._catalog.backfills.cancel(name, by=by(request))
-        return self._shape(name, cancelled or stored.value)
+        return self._describe(name, cancelled or stored.value)
 
-    def _newest(self, job: Job) -> Versioned[Backfill] | None:
-        """Return the job's newest backfill, but not one of a deleted job with the same name."""
+    def _find_newest(self, job: Job) -> Versioned[Backfill] | None:
+        """Return the job's newest backfill, unless it belongs to a deleted job of the same name."""
         backfill = self._mirror.backfills.get(job.name)
         return None if backfill is None or backfill.value.since < job.created else backfill
 
-    def _held(self, name: str) -> Versioned[Backfill]:
-        backfill = self._newest(self._context.job(name).value)
+    def _require_newest(self, name: str) -> Versioned[Backfill]:
+        backfill = self._find_newest(self._context.job(name).value)
         if backfill is None:
             raise Problem(404, f"job {name!r} has had no backfill")
         return backfill
 
-    async def _choose(
-        self, job: Job, start: int, end: int, policy: BackfillPolicy, before: Sequence[tuple[int, int]], *, later: bool
+    async def _select_fires(
+        self,
+        job: Job,
+        start: TimeNs,
+        end: TimeNs,
+        policy: BackfillPolicy,
+        before: Sequence[tuple[int, int]],
+        later: bool,
     ) -> Selection:
-        """Select the fires to run. `later`: whether the job has had a backfill. The groups of such runs are later than
-        their fires, so the history is read beyond `end`."""
+        """Select the fires to run. `later` says that the job has had a backfill. The history files such runs under the
+        time of their backfill, so it must then be read beyond `end`."""
         cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
         past = Past(
             edits=await self._catalog.jobs.edits(job.name),
-            executions=await self._executions(job.name, start, None if later else end + SECOND),
+            executions=await self._read_executions(job.name, start, None if later else end + SECOND),
             backfilled=before,
             exclusions=self._context.exclusions,
             decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
@@ -239,43 +244,37 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         except ScheduleError as error:
             raise invalid((error.field, str(error))) from None
 
-    async def _executions(self, name: str, since: int, until: int | None) -> list[Execution]:
-        """Return the executions of fires whose group is in this range, and the record before it if it reaches into the
-        range."""
-        executions: list[Execution] = []
-        cursor: str | None = None
-        query = Query(job=name, since=since, until=until)
-        while True:
-            page, cursor = await self._context.executions.page(query, limit=_PAGE, cursor=cursor)
-            executions += [execution for execution in page if execution.trigger in OF_FIRES]
-            if cursor is None:
-                break
+    async def _read_executions(self, name: str, since: TimeNs, until: TimeNs | None) -> list[Execution]:
+        """Return the executions of fires in this time range. One record can stand for many skipped fires, so the
+        preceding record is included if it reaches into the range."""
+        in_range, _ = await self._context.executions.newest(Query(job=name, since=since, until=until))
+        executions = [execution for execution in in_range if execution.trigger in OF_FIRES]
         older, _ = await self._context.executions.page(Query(job=name, until=since), limit=1)
         return executions + [execution for execution in older if execution.last > since]
 
-    def _shape(self, name: str, wanted: Backfill) -> BackfillShape:
-        progress = progress_of(wanted, state_of(self._mirror, name))
+    def _describe(self, name: str, backfill: Backfill) -> BackfillShape:
+        progress = progress_of(backfill, state_of(self._mirror, name))
         in_flight = {
             stored.value.group for stored in self._mirror.executions.get(name, {}).values() if of_backfill(stored.value)
         }
         if progress.ended:
-            unfinished = progress.started < len(wanted.fires)
+            unfinished = progress.started < len(backfill.fires)
             state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED
         else:
-            state = BackfillState.CANCELLING if wanted.cancelled else BackfillState.RUNNING
+            state = BackfillState.CANCELLING if backfill.cancelled else BackfillState.RUNNING
         return BackfillShape(
             job_name=name,
-            start=rfc3339(wanted.start + 1),
-            end=rfc3339(wanted.end),
-            policy=wanted.policy,
-            parallel=wanted.parallel,
+            start=rfc3339(backfill.start + 1),
+            end=rfc3339(backfill.end),
+            policy=backfill.policy,
+            parallel=backfill.parallel,
             state=state,
-            total=len(wanted.fires),
+            total=len(backfill.fires),
             started=progress.started,
             in_flight=len(in_flight),
-            asked_at=time_or_null(wanted.since),
-            asked_by=wanted.by,
+            asked_at=time_or_null(backfill.since),
+            asked_by=backfill.by,
             ended_at=time_or_null(progress.ended),
-            cancelled_at=time_or_null(wanted.cancelled),
-            cancelled_by=wanted.cancelled_by,
+            cancelled_at=time_or_null(backfill.cancelled),
+            cancelled_by=backfill.cancelled_by,
         )

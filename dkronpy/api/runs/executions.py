@@ -1,4 +1,4 @@
-"""The routes of executions."""
+"""The routes of executions. An execution is one attempt of a job's run on one node."""
 
 from __future__ import annotations
 
@@ -17,8 +17,9 @@ from dkronpy.api.base.describe import ETAG, NEXT_CURSOR, STRING, Doc, HttpHeader
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.parameters import Deferred, ExistingJob, JobName, PathText
 from dkronpy.api.base.query import (
+    FLAG,
+    Alias,
     InQuery,
-    Named,
     QueryEntries,
     QueryFlag,
     QueryText,
@@ -29,6 +30,7 @@ from dkronpy.api.base.query import (
     comma_separated,
     integer,
     parse_choice,
+    with_default,
 )
 from dkronpy.api.base.requests import etag
 from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer, answer_bytes, no_execution
@@ -47,20 +49,20 @@ from dkronpy.storage.history.search import Criteria
 
 # ---- The last line of an execution's output, which often says best why it failed.
 
-_TAIL: Final = 2000
-"""How many bytes of the output are read."""
-_LONGEST: Final = 300
-"""The most characters of a line."""
-_ESCAPE: Final = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|.)|[\x00-\x08\x0e-\x1f\x7f]")
+_LAST_LINE_TAIL_BYTES: Final = 2000
+_MAX_LINE_CHARS: Final = 300
+_ESCAPE_PATTERN: Final = re.compile(
+    r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|.)|[\x00-\x08\x0e-\x1f\x7f]"
+)
 """Terminal sequences (colours, titles) and control characters."""
 
 
 def last_line(text: str) -> str:
     """Return the last line that is not blank, as a terminal would show it but without colours."""
     for line in reversed(text.split("\n")):
-        shown = _ESCAPE.sub("", line.rstrip("\r").rpartition("\r")[2]).strip()
+        shown = _ESCAPE_PATTERN.sub("", line.rstrip("\r").rpartition("\r")[2]).strip()
         if shown:
-            return shown if len(shown) <= _LONGEST else shown[: _LONGEST - 1] + "…"
+            return shown if len(shown) <= _MAX_LINE_CHARS else shown[: _MAX_LINE_CHARS - 1] + "…"
     return ""
 
 
@@ -69,7 +71,7 @@ async def last_lines(
 ) -> dict[Key, str]:
     """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
     hidden = visibility.hides_output(execution.job for execution in executions)
-    outputs = await reader.outputs([execution for execution in executions if execution.job not in hidden], _TAIL)
+    outputs = await reader.outputs([each for each in executions if each.job not in hidden], _LAST_LINE_TAIL_BYTES)
     return {
         execution.key: last_line(text_of(outputs[execution.key])) if execution.key in outputs else ""
         for execution in executions
@@ -79,7 +81,6 @@ async def last_lines(
 # ---- Executions: list, read and kill them, and delete a job's finished ones.
 
 DEFAULT_LIMIT: Final = 100
-"""How many executions a list has by default."""
 MAX_LIMIT: Final = 1000
 TAIL: Final = 256_000
 LONG_LIST_TAIL: Final = 10_000
@@ -87,11 +88,11 @@ LONG_LIST_TAIL: Final = 10_000
 MAX_OUTPUT: Final = 64 << 20
 """The most bytes of output in one list, of which each execution gets an equal share."""
 CLEAR_WAIT: Final = 5.0
-"""How many seconds to wait for the leader to delete the executions before responding with 202."""
+"""If the leader takes longer to delete the executions, the response is 202."""
 MAX_DAYS: Final = 365
-_STARTED: Final = frozenset((State.RUNNING, *ENDED))
+_STARTED_STATES: Final = frozenset((State.RUNNING, *ENDED))
 """The states of executions that their nodes have started, or tried to."""
-_SORTS: Final[dict[str, Callable[[Execution], Any]]] = {
+_SORT_KEYS: Final[dict[str, Callable[[Execution], Any]]] = {
     "id": lambda e: (e.started or e.group, e.attempt, e.node),
     "started_at": lambda e: (e.started or e.group, e.attempt, e.node),
     "finished_at": lambda e: e.finished or 0,
@@ -128,8 +129,8 @@ _OUTPUT_LIMIT_DOC: Final = Doc(
     "Keep only the last bytes of each output, cut at a character. Default: 256,000 bytes, but 10,000 in lists with a "
     "`limit` beyond 100. All outputs together get at most 64 MiB, in equal shares. The route `output` has all of it."
 )
-OutputSizeLimit = Annotated[int | None, integer(), Named("output_size_limit"), _OUTPUT_LIMIT_DOC]
-LastLineFlag = Annotated[QueryFlag, Doc("Include the last line of each output as `last_line`.")]
+OutputSizeLimit = Annotated[int | None, integer(), Alias("output_size_limit"), _OUTPUT_LIMIT_DOC]
+LastLineFlag = Annotated[bool, with_default(FLAG, False), Doc("Include the last line of each output as `last_line`.")]
 ExecutionId = Annotated[PathText, Doc("The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.")]
 MAX_RUN_ID: Final = 2**63 - 1
 RUN_NUMBER_SCHEMA: Final[JsonObject] = {"type": "integer", "format": "int64", "minimum": 1}
@@ -138,14 +139,14 @@ _ExecutionPage = Annotated[JsonResponse[list[ExecutionShape]], _TOTAL, NEXT_CURS
 
 
 class _ExecutionFilters(msgspec.Struct, kw_only=True):
-    sort: Annotated[str, choice(_SORTS), Named("_sort")]
+    sort: Annotated[str, choice(_SORT_KEYS), Alias("_sort")]
     """Sorts the executions within each page."""
     order: SortOrder = "DESC"
     limit: Annotated[int, integer(1, MAX_LIMIT)] = DEFAULT_LIMIT
     cursor: QueryText
     """The `X-Next-Cursor` of the page before."""
     output_limit: OutputSizeLimit
-    last_line: LastLineFlag = False
+    last_line: LastLineFlag
     exit_code: Annotated[frozenset[int], comma_separated(integer(-99_999_999, 999_999_999).schema, _parse_exit_code)]
     """One exit code or several, separated by commas. Pages of a search by this, `trigger`, `late` or `output` may hold
     fewer than `limit`, or none, before the last one, which has no `X-Next-Cursor`; there is no `X-Total-Count`."""
@@ -200,7 +201,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         self, request: web.Request, name: JobName, id: ExecutionId, limit: Deferred[OutputSizeLimit]
     ) -> ExecutionShape:
         """An execution."""
-        return await self._one(request, await found_execution(self._context, name, id), limit())
+        return await self._describe(request, await found_execution(self._context, name, id), limit())
 
     @route("GET /v1/executions/{execution}", Need.VIEW, errors=[503])
     async def find_execution(
@@ -214,9 +215,9 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             raise no_execution(id)
         if len(jobs := sorted({execution.job for execution in matches})) > 1:
             raise Problem(409, f"several jobs have an execution {id[:200]!r}, so name the job: {', '.join(jobs)}")
-        return await self._one(request, matches[0], limit())
+        return await self._describe(request, matches[0], limit())
 
-    async def _one(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionShape:
+    async def _describe(self, request: web.Request, execution: Execution, limit: int | None) -> ExecutionShape:
         (shape,) = await shapes_with_output(self._context, request, [execution], output_tail(limit, 1))
         return shape
 
@@ -280,9 +281,9 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         # Histories have indexes for the conditions of a `Query`, but must test each execution against `Criteria`.
         query = Query(
             job=job,
-            jobs=self._jobs(request, job, filters),
+            jobs=self._select_jobs(request, job, filters),
             group=filters.run_id or filters.group() or None,
-            states=_STARTED if started else filters.status or None,
+            states=_STARTED_STATES if started else filters.status or None,
             node=filters.node or None,
             since=filters.since(),
             until=filters.until(),
@@ -298,7 +299,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         cursor = filters.cursor or None
         executions, cursor = await reader.page(query, limit=filters.limit, cursor=cursor, criteria=criteria)
         if "_sort" in request.query or filters.order == "ASC":
-            executions.sort(key=_SORTS[filters.sort or "id"], reverse=filters.order == "DESC")
+            executions.sort(key=_SORT_KEYS[filters.sort or "id"], reverse=filters.order == "DESC")
         headers: dict[str, str] = {}
         if job is not None and not criteria:  # counting the executions of all jobs would read them all
             headers["X-Total-Count"] = str(await reader.count(query))
@@ -308,7 +309,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         shapes = await shapes_with_output(self._context, request, executions, tail, filters.last_line)
         return answer(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
 
-    def _jobs(self, request: web.Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
+    def _select_jobs(self, request: web.Request, job: str | None, filters: _ExecutionFilters) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
         query; None if these are all. If `job` is given, only that one matters."""
         visibility = self._context.visibility(request)
@@ -320,7 +321,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
 
 
 async def found_execution(context: Context, job: str, id: str) -> Execution:
-    """Return a job's execution by its id or its external id. Raises Problem 404."""
+    """Return a job's execution by its id or its external id. Raises HttpError 404."""
     matches = await context.executions.find(id, job)
     if not matches:
         raise no_execution(id, job)
@@ -337,8 +338,8 @@ def output_tail(limit: int | None, count: int) -> int:
 async def shapes_with_output(
     context: Context, request: web.Request, executions: Sequence[Execution], tail: int, with_last_line: bool = False
 ) -> list[ExecutionShape]:
-    """Return executions with the last `tail` bytes of their output, if the caller may see it. Failed ones say whether
-    their job works again."""
+    """Return executions with the last `tail` bytes of their output, if the caller may see it. A failed execution also
+    says whether its job has worked since."""
     hidden = context.visibility(request).hides_output(execution.job for execution in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
     lines = await last_lines(context.executions, context.visibility(request), executions) if with_last_line else None
@@ -348,7 +349,7 @@ async def shapes_with_output(
         if execution.job in hidden:
             shape = without_output(shape)
         if execution.state.final and not execution.success:
-            shape = msgspec.structs.replace(shape, recovered=_recovered(context.services.mirror, execution))
+            shape = msgspec.structs.replace(shape, recovered=_has_recovered(context.services.mirror, execution))
         if lines is not None:
             shape = msgspec.structs.replace(shape, last_line=lines[execution.key])
         shapes.append(shape)
@@ -356,11 +357,11 @@ async def shapes_with_output(
 
 
 def _with_start(shape: ExecutionShape) -> ExecutionShape:
-    """Return an execution with a start. If it failed before its node reported one, that is when it ended."""
+    """Fill in a missing start time with the end time. An execution can fail before its node reports a start."""
     return shape if shape.started_at else msgspec.structs.replace(shape, started_at=shape.finished_at)
 
 
-def _recovered(mirror: Mirror, execution: Execution) -> bool:
+def _has_recovered(mirror: Mirror, execution: Execution) -> bool:
     """Whether the execution's job has worked since."""
     state = state_of(mirror, execution.job)
     failing = state.outage is not None and not state.outage.ended and 0 < state.outage.group <= execution.group

@@ -1,4 +1,5 @@
-"""GET /v1/jobs/{job}/explain: why a job ran, did not run, ran late or will run at a given time."""
+"""GET /v1/jobs/{job}/explain: why a job ran, did not run, ran late or will run at a given time. A fire is a time at
+which the job is due, and a shadow is a job whose fires start nothing."""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.base.context import Context, Question
+from dkronpy.api.base.context import Question
 from dkronpy.api.base.describe import STRING
 from dkronpy.api.base.parameters import Deferred, ExistingJob
 from dkronpy.api.base.query import FalseByDefault, InQuery, QueryTime, integer
@@ -21,7 +22,6 @@ from dkronpy.api.runs.explain_records import Moment, Moments, by_run, due_time
 from dkronpy.api.runs.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Edit, Job
-from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Execution, Reason, State, Trigger
 from dkronpy.core.model.runs.explanation import NO_NODE, advice, as_error
 from dkronpy.core.planner.missing_nodes import lacking, last_node, listed
@@ -32,15 +32,14 @@ from dkronpy.core.planner.timing.fires import last_fire, next_fire, readable_sch
 from dkronpy.core.schedule.wording import Clock, clock_in
 from dkronpy.core.schedule.zones import Zone, zone
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MINUTE, SECOND, format_duration
+from dkronpy.core.values.units import MINUTE, SECOND, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import Query
 
 MAX_AROUND: Final = 20
 """The most fires that are returned before, and after, the explained time."""
-_LOOKED_AT: Final = 100
-"""How many executions are read to find the last runs before a time."""
-_OVERLAPS: Final = {
+_MAX_EXECUTIONS: Final = 100
+_OVERLAP_WORDS: Final = {
     Concurrency.FORBID: "this one will be skipped",
     Concurrency.QUEUE_ONE: "this one will wait for it, or be skipped if another one already waits",
     Concurrency.QUEUE_NEWEST: "this one will wait for it, or be skipped if another one already waits",
@@ -55,7 +54,7 @@ class NearbyFireShape(msgspec.Struct, frozen=True):
     """A fire or run near the explained time, and what became of it."""
 
     at: Timestamp
-    """The time by which it can be explained."""
+    """The value for the parameter `at` that explains this fire or run."""
     verdict: _Verdict
     state: State | None
     """The state of its executions, the worst one if they differ; null if there are none."""
@@ -86,7 +85,8 @@ class ExplanationShape(msgspec.Struct, frozen=True):
     after: list[NearbyFireShape]
     """The fires and runs after that time, oldest first."""
     told: ToldShape | None
-    """Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record."""
+    """Who was notified of the failure at that time, or without `at` of the newest failure; null if none is on
+    record."""
 
 
 class _ExplainParameters(msgspec.Struct, kw_only=True):
@@ -103,10 +103,6 @@ class _ExplainParameters(msgspec.Struct, kw_only=True):
 
 
 class ExplainRoutes(ContextResource, tag="schedules"):
-    def __init__(self, context: Context) -> None:
-        super().__init__(context)
-        self._moments = Moments(context)
-
     @route("GET /v1/jobs/{job}/explain", Need.VIEW, errors=[503])
     async def explain(self, request: web.Request, stored: ExistingJob, query: _ExplainParameters) -> ExplanationShape:
         """Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was
@@ -120,131 +116,138 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         name = stored.value.name
         visibility = self._context.visibility(request)
         edits = visibility.edits(await self._catalog.jobs.edits(name))
-        moment = await self._moments.at(name, edits, at, SECOND)
+        moment = await Moments(self._context).at(name, edits, at, SECOND)
         if query.minute() and moment.fire is None and not moment.executions:
-            moment = await self._moments.at(name, edits, at, MINUTE)
-        told = self._told(name, edits, moment, now, show)
+            moment = await Moments(self._context).at(name, edits, at, MINUTE)
+        explanation = self._explain_moment(name, edits, moment, now, show)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
-        asked = self._asked(name, moment, show)
-        if asked and told.verdict is Verdict.NO_FIRE and stored.value.shadow:
-            told = Told(Verdict.WILL_NOT_RUN, f"it will not run, although {asked}, because the job is a shadow")
-        elif asked and told.verdict is Verdict.NO_FIRE:
-            told = Told(Verdict.WILL_RUN, f"it will run, because {asked}")
-        elif asked:
-            told = told._replace(more=f"{told.more} In addition, {asked}.".strip())
-        words = " ".join(filter(None, (f"{show(due or moment.start)}: {told.words}.", told.more)))
+        triggers = self._describe_triggers(name, moment, show)
+        if triggers and explanation.verdict is Verdict.NO_FIRE and stored.value.shadow:
+            explanation = Told(
+                Verdict.WILL_NOT_RUN, f"it will not run, although {triggers}, because the job is a shadow"
+            )
+        elif triggers and explanation.verdict is Verdict.NO_FIRE:
+            explanation = Told(Verdict.WILL_RUN, f"it will run, because {triggers}")
+        elif triggers:
+            explanation = explanation._replace(more=f"{explanation.more} In addition, {triggers}.".strip())
+        words = " ".join(filter(None, (f"{show(due or moment.start)}: {explanation.words}.", explanation.more)))
         job, edit = moment.job, moment.edit
         if not run and given is not None and moment.executions:
             run = moment.run[0].group
         question = Question(visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show)
         shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
+        following = None
+        if job is not None and (schedule := moment.schedule) is not None:
+            following = self._context.exclusions.next_fire(job, schedule, at)
         return ExplanationShape(
             job=name,
             at=rfc3339(at),
-            verdict=told.verdict,
+            verdict=explanation.verdict,
             explanation=words,
             fire_time=time_or_null(due),
-            next=time_or_null(
-                self._context.exclusions.next_fire(job, moment.schedule, at)
-                if job is not None and moment.schedule is not None
-                else None
-            ),
+            next=time_or_null(following),
             definition=None if job is None else job.document(),
             definition_since=None if edit is None else rfc3339(edit.since),
             definition_by=None if edit is None else edit.by,
             executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
-            state=_state(moment.run) if moment.executions else None,
-            before=await self._before(name, moment, query.around, now, show) if query.around else [],
-            after=await self._after(stored.value, moment, query.around, now, show) if query.around else [],
-            told=await self._who_was_told(question),
+            state=_worst_state(moment.run) if moment.executions else None,
+            before=await self._list_before(name, moment, query.around, now, show) if query.around else [],
+            after=await self._list_after(stored.value, moment, query.around, now, show) if query.around else [],
+            told=await self._explain_notifications(question),
         )
 
-    async def _who_was_told(self, question: Question) -> ToldShape | None:
+    async def _explain_notifications(self, question: Question) -> ToldShape | None:
         for hooks in self._context.hooks:
-            if (told := await hooks.told(self._context, question)) is not None:
-                return told
+            if (explanation := await hooks.told(self._context, question)) is not None:
+                return explanation
         return None
 
-    def _told(self, name: str, edits: Sequence[Edit], found: Moment, now: int, show: Clock) -> Told:
-        job = found.job
-        if found.executions:
-            return of_run(found.run, job, self._pause, show)
+    def _explain_moment(self, name: str, edits: Sequence[Edit], moment: Moment, now: TimeNs, show: Clock) -> Told:
+        job = moment.job
+        if moment.executions:
+            return of_run(moment.run, job, self._context.shown_pause, show)
         if job is None:
-            return no_job(edits, found.start, show)
-        if found.fire is not None:
-            return self._to_come(job, found.fire, show) if found.fire > now else self._unrecorded(job, found.fire)
-        known = [edit for edit in edits if edit.since < found.end]
+            return no_job(edits, moment.start, show)
+        if moment.fire is not None:
+            return (
+                self._predict_fire(job, moment.fire, show)
+                if moment.fire > now
+                else self._explain_unrecorded(job, moment.fire)
+            )
+        known = [edit for edit in edits if edit.since < moment.end]
         more = ""
         if job.dependency is not None and not job.disabled:
             more = standing(job.dependency, counting(job, state_of(self._mirror, name), now), show)
-        return Told(Verdict.NO_FIRE, no_fire(job, known, found.start, found.end, now, show), more)
+        return Told(Verdict.NO_FIRE, no_fire(job, known, moment.start, moment.end, now, show), more)
 
-    @property
-    def _pause(self) -> Pause | None:
-        return self._context.shown_pause
-
-    def _asked(self, name: str, found: Moment, show: Clock) -> str:
+    def _describe_triggers(self, name: str, moment: Moment, show: Clock) -> str:
         """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""
         waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == name]
-        due = sorted((one for one in waiting if found.start <= one.at < found.end), key=lambda one: one.at)
+        due = sorted((one for one in waiting if moment.start <= one.at < moment.end), key=lambda one: one.at)
         return " and ".join(f"{person(one.by)} has asked for a run on {show(one.at)}" for one in due)
 
     # ---- fires around the explained one
 
-    async def _before(self, name: str, found: Moment, count: int, now: int, show: Clock) -> list[NearbyFireShape]:
+    async def _list_before(
+        self, name: str, moment: Moment, count: int, now: TimeNs, show: Clock
+    ) -> list[NearbyFireShape]:
         """Return the last `count` fires and runs before that time, newest first."""
-        page, _ = await self._context.executions.page(Query(job=name, until=found.start - 1), limit=_LOOKED_AT)
+        page, _ = await self._context.executions.page(Query(job=name, until=moment.start - 1), limit=_MAX_EXECUTIONS)
         runs = by_run(page)
         shapes: list[NearbyFireShape] = []
-        if found.job is not None and found.schedule is not None:
-            newest = max([found.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
-            fire = last_fire(found.job, found.schedule, newest, found.start)
+        if moment.job is not None and moment.schedule is not None:
+            newest = max([moment.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
+            fire = last_fire(moment.job, moment.schedule, newest, moment.start)
             while fire is not None and len(shapes) < count:
-                shapes.append(self._without_record(found.job, fire, now, show))
-                fire = last_fire(found.job, found.schedule, newest, fire)
-        return [*shapes, *(self._with_record(run, found.job, show) for run in runs)][:count]
+                shapes.append(self._describe_fire(moment.job, fire, now, show))
+                fire = last_fire(moment.job, moment.schedule, newest, fire)
+        return [*shapes, *(self._describe_run(run, moment.job, show) for run in runs)][:count]
 
-    async def _after(self, job: Job, found: Moment, count: int, now: int, show: Clock) -> list[NearbyFireShape]:
+    async def _list_after(
+        self, job: Job, moment: Moment, count: int, now: TimeNs, show: Clock
+    ) -> list[NearbyFireShape]:
         """Return the next `count` fires and runs after that time. `job` is the present definition."""
         runs: list[list[Execution]] = []
-        end = found.end
+        end = moment.end
         while len(runs) < count and end <= now:  # the history returns the newest runs first: look in growing steps
-            end += max((end - found.end) * 7, MINUTE)
-            runs = (await self._moments.runs(job.name, found.end, end - 1))[::-1]
-        shapes = [self._with_record(run, job, show) for run in runs[:count]]
+            end += max((end - moment.end) * 7, MINUTE)
+            runs = (await Moments(self._context).runs(job.name, moment.end, end - 1))[::-1]
+        shapes = [self._describe_run(run, job, show) for run in runs[:count]]
         schedule = readable_schedule(job)
-        last = max([found.end - 1, job.since, *(max(one.group, one.last) for run in runs for one in run)])
+        last = max([moment.end - 1, job.since, *(max(one.group, one.last) for run in runs for one in run)])
         while schedule is not None and len(shapes) < count and (fire := next_fire(job, schedule, last)) is not None:
-            shapes.append(self._without_record(job, fire, now, show))
+            shapes.append(self._describe_fire(job, fire, now, show))
             last = fire
         return shapes
 
-    def _with_record(self, run: Sequence[Execution], job: Job | None, show: Clock) -> NearbyFireShape:
+    def _describe_run(self, run: Sequence[Execution], job: Job | None, show: Clock) -> NearbyFireShape:
         first = run[0]
-        told = of_run(run, job, self._pause, show)
+        explanation = of_run(run, job, self._context.shown_pause, show)
         # a backfilled fire belongs to the past, but its run is listed at the time of the backfill
         at = first.group if first.trigger is Trigger.BACKFILL else due_time(first)
-        return NearbyFireShape(rfc3339(at), told.verdict, _state(run), told.words)
+        return NearbyFireShape(rfc3339(at), explanation.verdict, _worst_state(run), explanation.words)
 
-    def _without_record(self, job: Job, fire: int, now: int, show: Clock) -> NearbyFireShape:
-        told = self._to_come(job, fire, show) if fire > now else self._unrecorded(job, fire)
-        return NearbyFireShape(rfc3339(fire), told.verdict, None, told.words)
+    def _describe_fire(self, job: Job, fire: TimeNs, now: TimeNs, show: Clock) -> NearbyFireShape:
+        explanation = self._predict_fire(job, fire, show) if fire > now else self._explain_unrecorded(job, fire)
+        return NearbyFireShape(rfc3339(fire), explanation.verdict, None, explanation.words)
 
     # ---- fires without a record
 
-    def _to_come(self, job: Job, fire: int, show: Clock) -> Told:
+    def _predict_fire(self, job: Job, fire: TimeNs, show: Clock) -> Told:
         """Predict from the current state whether a future fire will run."""
         if job.shadow:
             return Told(
-                Verdict.WILL_NOT_RUN, "it will not run, because the job is a shadow", self._otherwise(job, fire, show)
+                Verdict.WILL_NOT_RUN,
+                "it will not run, because the job is a shadow",
+                self._predict_without_shadow(job, fire, show),
             )
         mirror = self._mirror
         state = state_of(mirror, job.name)
         candidates = candidates_of(self._services)
         fit = candidates.of(job)
-        if self._pause is not None and self._pause.holds:
+        if (pause := self._context.shown_pause) is not None and pause.holds:
             more = "Resume scheduling before that time to let it run."
-            return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {paused(self._pause)}", more)
+            return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {paused(pause)}", more)
         if state.spent:
             words = "it will not run, because the job is ephemeral: it has succeeded, and is about to be deleted"
             return Told(Verdict.WILL_NOT_RUN, words)
@@ -254,22 +257,22 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         if job.external:
             return Told(Verdict.WILL_RUN, f"its host will run it, and has {format_duration(job.grace)} to report that")
         if not fit.in_session:
-            return _without_node(job, fit, fit.away or last_node(state, candidates))
-        words = f"it will run on {_some(job, fit.in_session)}"
+            return _explain_missing_node(job, fit, fit.away or last_node(state, candidates))
+        words = f"it will run on {_list_nodes(job, fit.in_session)}"
         if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
         in_flight = any(not run.value.state.final for run in mirror.executions.get(job.name, {}).values())
-        more = [_left_out(fit)] if fit.refusing else []
+        more = [_describe_reserved_nodes(fit)] if fit.refusing else []
         if in_flight and job.concurrency is not Concurrency.ALLOW:
-            more.append(f"If the current run is still running then, {_OVERLAPS[job.concurrency]}.")
+            more.append(f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}.")
         return Told(Verdict.WILL_RUN, words, " ".join(more))
 
-    def _otherwise(self, shadow: Job, fire: int, show: Clock) -> str:
+    def _predict_without_shadow(self, shadow: Job, fire: TimeNs, show: Clock) -> str:
         """Say what would become of a future fire if the job were no shadow."""
-        told = self._to_come(msgspec.structs.replace(shadow, shadow=False), fire, show)
-        return f"Otherwise {told.words.replace(' will ', ' would ', 1)}."
+        explanation = self._predict_fire(msgspec.structs.replace(shadow, shadow=False), fire, show)
+        return f"Otherwise {explanation.words.replace(' will ', ' would ', 1)}."
 
-    def _unrecorded(self, job: Job, fire: int) -> Told:
+    def _explain_unrecorded(self, job: Job, fire: TimeNs) -> Told:
         """Explain a past fire that has no record."""
         cursor = self._mirror.cursor
         state = self._mirror.states.get(job.name)
@@ -286,26 +289,26 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         )
 
 
-def _state(run: Sequence[Execution]) -> State:
+def _worst_state(run: Sequence[Execution]) -> State:
     """Return the state of a run's executions, the worst one if they differ."""
     last = Run(run).last_attempts()
     return next((one for one in last if one.state.final and not one.success), last[0]).state
 
 
-def _left_out(fit: MatchingNodes) -> str:
+def _describe_reserved_nodes(fit: MatchingNodes) -> str:
     """Say why some nodes get no runs of a job. They may belong to other teams, so they are only counted."""
     count, reasons = len(fit.refusing), dict.fromkeys(reason for _, reason in fit.refusing)
     nodes = "Another node is" if count == 1 else f"{count} other nodes are"
     return f"{nodes} reserved for other jobs: {'; '.join(reasons)}."
 
 
-def _without_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> Told:
+def _explain_missing_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> Told:
     """Describe what happens to a fire without a node. `away` names the nodes that have the tags but are away."""
     if away:
         why, more = f"{listed(away, 'is', 'are')} away", f"Start {'it' if len(away) == 1 else 'one of them'} again."
     else:
-        wanted = f"has the job's tags ({tags_of(job)})" if job.tags else "can run it"
-        why, more = f"{NO_NODE} {wanted}", "Start a node with these tags, or change the tags."
+        condition = f"has the job's tags ({tags_of(job)})" if job.tags else "can run it"
+        why, more = f"{NO_NODE} {condition}", "Start a node with these tags, or change the tags."
         if (obstacle := lacking(job, fit.refusing)) is not None:
             why, more = as_error(obstacle), advice(Reason.NO_TARGET)
     if job.wait_for_target or (away and job.catchup.policy is not CatchupPolicy.NONE):
@@ -313,7 +316,7 @@ def _without_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> Told:
     return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {why}", more)
 
 
-def _some(job: Job, nodes: Sequence[str]) -> str:
+def _list_nodes(job: Job, nodes: Sequence[str]) -> str:
     counted = " (or as many of these as its tags allow)"
     some = len(nodes) > 1 and any(":" in value for value in job.tags.values())
     return ", ".join(nodes[:10]) + (" …" if len(nodes) > 10 else "") + (counted if some else "")

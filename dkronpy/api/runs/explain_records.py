@@ -1,4 +1,4 @@
-"""Looks up what is known about a job at a time: its definition, its fire and the runs."""
+"""Looks up a job's definition, its fire (due time) and its runs at a given time, for `explain.py`."""
 
 from __future__ import annotations
 
@@ -7,34 +7,34 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.runs.execution import Execution, State, Trigger
 from dkronpy.core.planner.external_runs import MAX_EARLY
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.history.contract import Query
 
-_PAGE: Final = 1000
+_MAX_READ_EXECUTIONS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """What is known about the time [start, end), which contains `at`: the edit whose definition applied, its fire in
-    that time, and the executions."""
+    """What is known about a job in the period [start, end), which contains `at`: the edit whose definition applied, the
+    job's fire in the period, and the executions."""
 
-    at: int
-    start: int
-    end: int
+    at: TimeNs
+    start: TimeNs
+    end: TimeNs
     edit: Edit | None
-    fire: int | None
+    fire: TimeNs | None
     executions: list[Execution]
 
     @property
     def run(self) -> list[Execution]:
-        """The run of the fire, or else the one closest to `at`."""
+        """The executions of the fire's run, or else of the run that is closest to `at`."""
         return min(by_run(self.executions), key=lambda run: (run[0].fire != self.fire, abs(due_time(run[0]) - self.at)))
 
     @property
@@ -46,14 +46,10 @@ class Moment:
         return None if self.job is None else readable_schedule(self.job)
 
 
-class Moments:
+class Moments(ContextUser):
     """Looks up moments and runs in the store's mirror and the history."""
 
-    def __init__(self, context: Context) -> None:
-        self._executions = context.executions
-        self._backfills = context.services.mirror.backfills
-
-    async def at(self, name: str, edits: Sequence[Edit], at: int, length: int) -> Moment:
+    async def at(self, name: str, edits: Sequence[Edit], at: TimeNs, length: DurationNs) -> Moment:
         """Look up the second or the minute that contains `at`."""
         start = at - at % length
         end = start + length
@@ -63,9 +59,10 @@ class Moments:
             end = start + SECOND
         executions = list[Execution]()
         if edit is not None and edit.job is not None and edit.job.external:
-            executions = await self._reported(edit.job, start, end)
+            executions = await self._find_external(edit.job, start, end)
         if not executions:
-            executions = [*await self._backfilled(name, start, end), *await self._recorded(name, start, end, fire)]
+            executions = await self._find_backfilled(name, start, end)
+            executions += await self._find_recorded(name, start, end, fire)
         if executions and fire is None:  # several runs may have been triggered in that minute
             start = min((due_time(execution) for execution in executions), key=lambda due: abs(due - at))
             start -= start % SECOND
@@ -73,41 +70,43 @@ class Moments:
             executions = [execution for execution in executions if start <= due_time(execution) < end]
         return Moment(at, start, end, edit, fire, executions)
 
-    async def _recorded(self, name: str, start: int, end: int, fire: int | None) -> list[Execution]:
+    async def _find_recorded(self, name: str, start: TimeNs, end: TimeNs, fire: TimeNs | None) -> list[Execution]:
         """Return the executions of that time, or the shared record of several fires that includes it."""
-        executions, _ = await self._executions.page(Query(job=name, since=start, until=end - 1), limit=_PAGE)
+        executions, _ = await self._context.executions.page(
+            Query(job=name, since=start, until=end - 1), limit=_MAX_READ_EXECUTIONS
+        )
         if executions or fire is None:
             return executions
         never_ran = frozenset({State.SKIPPED, State.MISSED})
-        older, _ = await self._executions.page(Query(job=name, states=never_ran, until=fire), limit=1)
+        older, _ = await self._context.executions.page(Query(job=name, states=never_ran, until=fire), limit=1)
         return [execution for execution in older if execution.last >= fire]
 
-    async def _reported(self, job: Job, start: int, end: int) -> list[Execution]:
-        """Return the runs elsewhere that belong to a fire of that time, or started then. Their groups are the times
-        when they started."""
+    async def _find_external(self, job: Job, start: TimeNs, end: TimeNs) -> list[Execution]:
+        """Return the external runs that belong to a fire in the period, or started in it. The history files them under
+        their start times, so a wider range is read."""
         schedule = readable_schedule(job)
         following = None if schedule is None else next_fire(job, schedule, end)
         query = Query(job=job.name, since=start - MAX_EARLY, until=None if following is None else following + MAX_EARLY)
-        executions, _ = await self._executions.page(query, limit=_PAGE)
+        executions, _ = await self._context.executions.page(query, limit=_MAX_READ_EXECUTIONS)
         return [run for run in executions if run.reported and start <= run.fire < end]
 
-    async def _backfilled(self, name: str, start: int, end: int) -> list[Execution]:
-        """Return the executions with which the job's newest backfill ran fires of that time. Their groups are later:
-        the times of the backfill."""
-        stored = self._backfills.get(name)
+    async def _find_backfilled(self, name: str, start: TimeNs, end: TimeNs) -> list[Execution]:
+        """Return the executions with which the job's newest backfill ran fires of the period. The history files them
+        under the later time of the backfill."""
+        stored = self._mirror.backfills.get(name)
         if stored is None or not any(start <= fire < end for fire in stored.value.fires):
             return []
         runs = await self.runs(name, stored.value.since, None)
         return [one for run in runs for one in run if one.trigger is Trigger.BACKFILL and start <= one.fire < end]
 
-    async def runs(self, name: str, since: int, until: int | None) -> list[list[Execution]]:
-        """Return the job's runs between two times (ns), newest first."""
-        executions, _ = await self._executions.newest(Query(job=name, since=since, until=until))
+    async def runs(self, name: str, since: TimeNs, until: TimeNs | None) -> list[list[Execution]]:
+        """Return the job's runs between two times, newest first."""
+        executions, _ = await self._context.executions.newest(Query(job=name, since=since, until=until))
         return by_run(executions)
 
 
-def due_time(execution: Execution) -> int:
-    """Return when (ns) a run should have started. For a backfill, that is long before the time of its group."""
+def due_time(execution: Execution) -> TimeNs:
+    """Return when a run should have started. For a backfill, that is long before the run was created."""
     return execution.fire or execution.group
 
 

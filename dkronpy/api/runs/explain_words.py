@@ -1,4 +1,5 @@
-"""Says in plain English what became of a fire or a run, and why. Times are those of the reader's clock."""
+"""Says in plain English what became of a run or a fire (a time when a job is due), for `explain.py`. The argument
+`show` formats a time in the reader's zone."""
 
 from __future__ import annotations
 
@@ -18,18 +19,16 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import fire_between
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule.wording import Clock, span
-from dkronpy.core.values.units import SECOND, format_duration
+from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 
-_NAMED: Final = 5
-"""How many nodes are named."""
-_LATE: Final = 5 * SECOND
-"""From this delay (ns) on, the words say why a run started late."""
-_WAITED: Final = {
+_MAX_NAMED_NODES: Final = 5
+_MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND
+_WAIT_WORDS: Final = {
     Reason.OVERLAP: "it waited for an earlier run to end",
     Reason.GROUP_FULL: "it waited for a place in its concurrency group",
     Reason.NO_TARGET: "it waited for a node with the job's tags",
 }
-_STARTERS: Final = {
+_TRIGGER_WORDS: Final = {
     Trigger.SCHEDULE: "",
     Trigger.MANUAL: "{by} started it by hand",
     Trigger.PARENT: "its parents started it",
@@ -38,7 +37,7 @@ _STARTERS: Final = {
     Trigger.FILE: "a trigger file started it",
     Trigger.LINK: "a signed link started it",
 }
-_RESULTS: Final = {
+_STATE_WORDS: Final = {
     **VERBS,
     State.SUCCESS: "succeeded",
     State.RUNNING: "is running",
@@ -73,7 +72,7 @@ class Verdict(StrEnum):
 
 
 class Told(NamedTuple):
-    """The `words` go on after a time and a colon. `more` has whole sentences: what else there is to know or to do."""
+    """A verdict with its text. `words` follows a time and a colon, and `details` has further whole sentences."""
 
     verdict: Verdict
     words: str
@@ -91,10 +90,10 @@ def of_run(executions: Sequence[Execution], job: Job | None, pause: Pause | None
     first = min(executions, key=lambda execution: execution.attempt)
     if first.waits:
         until = f" It gives up on {show(first.not_before)}." if first.not_before else ""
-        return Told(Verdict.WAITING, f"it is waiting, because {_because(first, job, show)}", until.strip())
+        return Told(Verdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until.strip())
     if not first.attempt and not first.state.ran:
         verdict = Verdict.SKIPPED if first.state is State.SKIPPED else Verdict.MISSED
-        because, more = _because(first, job, show), advice(first.reason)
+        because, more = _describe_reason(first, job, show), advice(first.reason)
         if first.reason == Reason.PAUSED and pause is not None and pause.covers(first.fire):
             because, more = paused(pause), advice(first.reason if pause.holds else "")
         if first.count > 1:
@@ -102,12 +101,11 @@ def of_run(executions: Sequence[Execution], job: Job | None, pause: Pause | None
         return Told(verdict, f"it did not run, because {because}", more)
     last = Run(executions).last_attempts()
     verdict = Verdict.RAN if any(execution.state.final for execution in executions) else Verdict.IN_FLIGHT
-    return Told(verdict, f"{_started_by(first, show)}it {_results(last)}", _delay(first))
+    return Told(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", _explain_delay(first))
 
 
-def _because(record: Execution, job: Job | None, show: Clock) -> str:
-    """Return why a run waits or did not take place. Records name other runs by their numbers; people know their
-    times."""
+def _describe_reason(record: Execution, job: Job | None, show: Clock) -> str:
+    """Return why a run waits or did not take place. Other runs are named by their times instead of their ids."""
     words = why(record, lambda group: f"the run of {show(group)}")
     if record.reason == Reason.CANCELLED and record.ended_by:
         return f"{person(record.ended_by)} cancelled it while it waited"
@@ -126,24 +124,24 @@ def paused(pause: Pause) -> str:
     return f"{person(pause.by)} {has} paused all scheduling" + (f" ({pause.reason})" if pause.reason else "")
 
 
-def _started_by(execution: Execution, show: Clock) -> str:
+def _describe_trigger(execution: Execution, show: Clock) -> str:
     """Say what started a run, unless that was the schedule."""
     origin = execution.origin
     if execution.reported:
         return "its host reported that "
     if origin is not None and origin.parents:
-        return f"it ran after {_parents(origin.parents, show)}, and "
-    words = _STARTERS[execution.trigger].format(by=person(origin.by if origin is not None else ""))
+        return f"it ran after {_describe_parents(origin.parents, show)}, and "
+    words = _TRIGGER_WORDS[execution.trigger].format(by=person(origin.by if origin is not None else ""))
     if execution.trigger is Trigger.BACKFILL:
         words += f" on {show(execution.group)}"
     return f"{words}, and " if words else ""
 
 
-def _parents(runs: Iterable[ParentRun], show: Clock) -> str:
+def _describe_parents(runs: Iterable[ParentRun], show: Clock) -> str:
     return " and ".join(f"{run.job}, which ended on {show(run.at)}" if run.at else run.job for run in runs)
 
 
-def _results(executions: Sequence[Execution]) -> str:
+def _describe_results(executions: Sequence[Execution]) -> str:
     """Say how a run ended on its nodes: `succeeded on a and b, and failed on c (exit code 1)`."""
     nodes: dict[tuple[str, str], list[str]] = {}
     for execution in executions:
@@ -152,23 +150,25 @@ def _results(executions: Sequence[Execution]) -> str:
             more += f" by {person(execution.ended_by)}"
         elif execution.state.final and (reason := failure(execution)) and not execution.success:
             more += f" ({reason})"
-        nodes.setdefault((_RESULTS[execution.state], more), []).append(execution.node)
-    return ", and ".join(f"{result} on {_names(found)}{more}" for (result, more), found in nodes.items())
+        nodes.setdefault((_STATE_WORDS[execution.state], more), []).append(execution.node)
+    return ", and ".join(f"{result} on {_list_nodes(found)}{more}" for (result, more), found in nodes.items())
 
 
-def _names(nodes: Sequence[str]) -> str:
-    if len(nodes) > _NAMED:
-        return f"{len(nodes)} nodes"
-    return " and ".join(filter(None, (", ".join(nodes[:-1]), nodes[-1])))
+def _list_nodes(nodes: Sequence[str]) -> str:
+    return f"{len(nodes)} nodes" if len(nodes) > _MAX_NAMED_NODES else join_with_and(nodes)
 
 
-def _delay(first: Execution) -> str:
-    """Say why a run of the schedule started late. What took longest is the reason."""
+def join_with_and(words: Sequence[str]) -> str:
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+
+
+def _explain_delay(first: Execution) -> str:
+    """Say why a scheduled run started late. The longest of the three stages before its start is named as the reason."""
     delay = first.start_delay
-    if delay is None or first.started is None or delay < _LATE:
+    if delay is None or first.started is None or delay < _MIN_EXPLAINED_DELAY_NS:
         return ""
     sent = first.not_before if first.waited_for else first.decided
-    waited = next((words for reason, words in _WAITED.items() if reason == first.waited_for), "it had to wait")
+    waited = next((words for reason, words in _WAIT_WORDS.items() if reason == first.waited_for), "it had to wait")
     _, reason = max(
         (first.decided - first.fire, "no server could start it earlier"),
         (sent - first.decided, waited),
@@ -184,28 +184,33 @@ def tags_of(job: Job) -> str:
 # ---- times without a fire
 
 
-def no_job(edits: Sequence[Edit], at: int, show: Clock) -> Told:
+def no_job(edits: Sequence[Edit], at: TimeNs, show: Clock) -> Told:
     """Describe a time at which the job did not exist."""
-    gone = next((edit for edit in reversed(edits) if edit.since <= at), None)
-    if gone is not None:
-        return Told(Verdict.NO_JOB, f"the job did not exist: {person(gone.by)} had deleted it on {show(gone.since)}")
-    made = f": {person(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
-    return Told(Verdict.NO_JOB, f"the job did not exist yet{made}")
+    deletion = next((edit for edit in reversed(edits) if edit.since <= at), None)
+    if deletion is not None:
+        return Told(
+            Verdict.NO_JOB, f"the job did not exist: {person(deletion.by)} had deleted it on {show(deletion.since)}"
+        )
+    creation = f": {person(edits[0].by)} created it on {show(edits[0].since)}" if edits else ""
+    return Told(Verdict.NO_JOB, f"the job did not exist yet{creation}")
 
 
-def no_fire(job: Job, edits: Sequence[Edit], start: int, end: int, now: int, show: Clock) -> str:
+def no_fire(job: Job, edits: Sequence[Edit], start: TimeNs, end: TimeNs, now: TimeNs, show: Clock) -> str:
     """Say why a definition has no fire in [start, end). `edits` are the changes of the job up to that time."""
     was = "was" if end <= now else "is"
     if job.removed_from:
         return f"the job {was} disabled, because it was removed from {job.removed_from} on {show(job.since)}"
     if job.disabled:
-        return f"the job {was} disabled{_disabled_by(edits, show)}"
+        return f"the job {was} disabled{_describe_disabling(edits, show)}"
     if job.waits:
-        return f"the job {was} being switched between two schedulers, and its fires wait{'ed' * (end <= now)} for that"
-    return f"no run {was} due. {_timing(job, start, end, show)}{_dropped(edits, start, end, show)}"
+        verb = "waited" if end <= now else "wait"
+        return f"the job {was} being switched between two schedulers, and its fires {verb} for that"
+    return (
+        f"no run {was} due. {_describe_timing(job, start, end, show)}{_describe_removed_fire(edits, start, end, show)}"
+    )
 
 
-def _timing(job: Job, start: int, end: int, show: Clock) -> str:
+def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: Clock) -> str:
     """Say when the job runs instead of in [start, end)."""
     if job.dependency is not None:
         return f"The job has no schedule: it runs after {follows(job.dependency)}"
@@ -221,7 +226,7 @@ def _timing(job: Job, start: int, end: int, show: Clock) -> str:
     return f"The job's schedule is “{description(job)}”{zone}"
 
 
-def _disabled_by(edits: Sequence[Edit], show: Clock) -> str:
+def _describe_disabling(edits: Sequence[Edit], show: Clock) -> str:
     """Say who disabled the job, and when. Returns "" if it never was enabled."""
     by: Edit | None = None
     for edit in reversed(edits):
@@ -231,7 +236,7 @@ def _disabled_by(edits: Sequence[Edit], show: Clock) -> str:
     return ""
 
 
-def _dropped(edits: Sequence[Edit], start: int, end: int, show: Clock) -> str:
+def _describe_removed_fire(edits: Sequence[Edit], start: TimeNs, end: TimeNs, show: Clock) -> str:
     """Say which change of the job removed its fire from [start, end), if any did."""
     for number in range(len(edits) - 2, -1, -1):
         if fire_between(edits[number].job, start - 1, end) is not None:
@@ -242,10 +247,10 @@ def _dropped(edits: Sequence[Edit], start: int, end: int, show: Clock) -> str:
 
 
 def standing(dependency: Dependency, met: Sequence[ParentRun], show: Clock) -> str:
-    """Say which parents have met their condition and which have not. Returns "" if one parent is enough to start the
-    job. `met` has the oldest runs first, and those count."""
+    """Say which parents have met their condition and which have not; "" if one parent is enough to start the job. `met`
+    is sorted oldest first, and each parent's oldest run counts."""
     if dependency.alone:
         return ""
     done = {run.job: run for run in reversed(met)}
     left = [name for name in dependency.names if name not in done]
-    return f"Done: {_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left)}."
+    return f"Done: {_describe_parents(done.values(), show) or 'none'}. Still waiting for {', '.join(left)}."

@@ -1,4 +1,4 @@
-"""The routes by which hosts report the runs of external jobs."""
+"""The routes by which hosts outside the cluster report the runs of external jobs, which dkronpy only watches."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dkronpy.api.base.context import Context
 from dkronpy.api.base.describe import STRING, Doc, MediaTypes, enum_of
 from dkronpy.api.base.pages import PING, SIGNAL
 from dkronpy.api.base.parameters import InBody, InPath, JobName, PathText
-from dkronpy.api.base.query import integer, matching_text
+from dkronpy.api.base.query import integer, matching_text, with_default
 from dkronpy.api.base.requests import read_body
 from dkronpy.api.base.responses import JsonResponse, Problem, answer
 from dkronpy.api.base.routing import ContextResource, route
@@ -25,10 +25,9 @@ from dkronpy.core.model.requests import RunSpec, is_run_id
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.model.runs.external_runs import Ping
 
-# ---- PUT /v1/jobs/{job}/records/{id}: hosts report the runs of jobs that run elsewhere.
+# ---- PUT /v1/jobs/{job}/records/{id}: hosts report external runs with a token.
 
 MAX_OUTPUT: Final = 16 << 20
-"""The most bytes of output in one request."""
 
 
 class RecordedShape(msgspec.Struct, frozen=True):
@@ -44,10 +43,11 @@ def _validate_id(_context: Context, _request: web.Request, id: str) -> str:
     return id
 
 
-_ID: Final = InPath({**STRING, "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z0-9-]+$"}, _validate_id)
-_ExternalId = Annotated[str, _ID, Doc("The id that the host gives to the run. It must be unique for the job.")]
+_ID_IN_PATH: Final = InPath({**STRING, "minLength": 1, "maxLength": 64, "pattern": "^[A-Za-z0-9-]+$"}, _validate_id)
+_ExternalId = Annotated[str, _ID_IN_PATH, Doc("The id that the host gives to the run. It must be unique for the job.")]
 _EXAMPLE = {"host": "db1", "started_at": "2026-12-20T02:30:00Z", "finished_at": "2026-12-20T02:31:12Z", "exit_code": 0}
 _ReportBody = Annotated[RunSpec, InBody(required=True, adjust={"": {"example": _EXAMPLE}})]
+_Offset = Annotated[int, with_default(integer(), 0)]
 _read_output: Final = partial(read_body, max_bytes=MAX_OUTPUT)
 _Output = Annotated[bytes, InBody({**STRING, "format": "binary"}, _read_output, media_type="application/octet-stream")]
 
@@ -74,41 +74,35 @@ class RecordRoutes(ContextResource, tag="executions"):
         200: The report is stored. `execution` is the id of the run's execution."""
         key = await self._catalog.external_runs.put(name, id, spec, by=by(request))
         self._auditor.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
-        return _stored(key)
+        return _describe_execution(key)
 
     @route("PUT /v1/jobs/{job}/records/{id}/output", Need.RUN, errors=[409, 503, 507])
     async def put_record_output(
-        self,
-        request: web.Request,
-        name: JobName,
-        id: _ExternalId,
-        *,
-        offset: Annotated[int, integer()] = 0,
-        data: _Output,
+        self, request: web.Request, name: JobName, id: _ExternalId, offset: _Offset, data: _Output
     ) -> RecordedShape:
         """Store part of the output of a run that was reported, or will be.
 
         offset: The place of the body's first byte in the output.
         data: The bytes, at most 16 MiB. Sending them again changes nothing.
         200: The report is stored. `execution` is the id of the run's execution."""
-        return _stored(await self._catalog.external_runs.put_output(name, id, offset, data))
+        return _describe_execution(await self._catalog.external_runs.put_output(name, id, offset, data))
 
 
-def _stored(key: Key) -> RecordedShape:
+def _describe_execution(key: Key) -> RecordedShape:
     job, group, attempt, node = key
     return RecordedShape(job, execution_id(group, attempt, node))
 
 
-# ---- /v1/ping/KEY: jobs that run elsewhere report their start and end with simple requests, as to Healthchecks.
+# ---- /v1/ping/KEY: external runs report their start and end with simple requests, like the pings of Healthchecks.io.
 #
-# The key stands for a token, and names one job. It is part of the path, which is never logged.
+# The key replaces a token, and identifies one job. It is part of the path, which is never logged.
 
 MAX_PING_OUTPUT: Final = 100_000
 """How many bytes at the end of a request's body are kept."""
 _RID_SCHEMA: Final = {**STRING, "maxLength": 59, "pattern": "^[A-Za-z0-9-]*$"}
 _Rid = Annotated[str, matching_text("[A-Za-z0-9-]{0,59}", "must have at most 59 letters, digits and '-'", _RID_SCHEMA)]
 _Signal = Annotated[str, InPath({**STRING, "pattern": "^(start|fail|log|[0-9]{1,3})$"})]
-_PRIVATE: Final = {"Cache-Control": "no-store"}
+_PRIVATE_HEADERS: Final = {"Cache-Control": "no-store"}
 
 
 class PingUrlShape(msgspec.Struct, frozen=True):
@@ -127,19 +121,19 @@ class PingRoutes(ContextResource, tag="executions"):
         """The URL at which the runs of a job that runs elsewhere can be reported without a token.
 
         The first request creates it. Needs a token with the scope `write`."""
-        response = await self._url(request, name, renew=False)
+        response = await self._respond_with_url(request, name, renew=False)
         self._auditor.note(by(request), Action.READ, ObjectKind.PING, name)
         return response
 
     @route("POST /v1/jobs/{job}/ping", Need.EDIT, errors=[409, 503, 507])
     async def renew_ping_url(self, request: web.Request, name: JobName) -> JsonResponse[PingUrlShape]:
         """Replace the URL by a new one. The old one no longer works."""
-        return await self._url(request, name, renew=True)
+        return await self._respond_with_url(request, name, renew=True)
 
-    async def _url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlShape]:
+    async def _respond_with_url(self, request: web.Request, name: str, *, renew: bool) -> JsonResponse[PingUrlShape]:
         path = f"/v1/ping/{await self._catalog.pings.key(name, by=by(request), renew=renew)}"
         public = self._settings().public_url
-        return answer(request, PingUrlShape(name, path, public and public + path), headers=_PRIVATE)
+        return answer(request, PingUrlShape(name, path, public and public + path), headers=_PRIVATE_HEADERS)
 
     @route(f"GET {PING}", Need.NOTHING, errors=[409, 503, 507])
     @route(f"POST {PING}", Need.NOTHING, errors=[409, 503, 507], operation_id="pingWithOutput")
@@ -169,17 +163,17 @@ class PingRoutes(ContextResource, tag="executions"):
         await self._catalog.pings.ping(
             key, rid, lambda now: Ping(now, host, signal == "start", ends, code, size), output
         )
-        return web.Response(text="OK", headers=_PRIVATE)
+        return web.Response(text="OK", headers=_PRIVATE_HEADERS)
 
 
-async def _end_of_body(request: web.Request) -> tuple[bytes, int]:
+async def _read_body_tail(request: web.Request) -> tuple[bytes, int]:
     """Return the last bytes of the body, and its whole size."""
-    kept, size = bytearray(), 0
+    tail, size = bytearray(), 0
     async for data in request.content.iter_any():
         size += len(data)
-        kept += data
-        del kept[:-MAX_PING_OUTPUT]
-    return bytes(kept), size
+        tail += data
+        del tail[:-MAX_PING_OUTPUT]
+    return bytes(tail), size
 
 
-_PingBody = Annotated[tuple[bytes, int], InBody(STRING, _end_of_body, media_type="text/plain")]
+_PingBody = Annotated[tuple[bytes, int], InBody(STRING, _read_body_tail, media_type="text/plain")]

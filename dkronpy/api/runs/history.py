@@ -1,4 +1,4 @@
-"""The routes of the history as a whole."""
+"""The routes that return compact lists of executions for charts, and the history's retention limits."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.base.parameters import ExistingJob
-from dkronpy.api.base.query import JobNames, Named, integer
+from dkronpy.api.base.query import Alias, JobNames, integer
 from dkronpy.api.base.responses import JsonResponse, answer
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
 from dkronpy.cluster.leader.maintenance import retention_of
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT
-from dkronpy.core.model.runs.execution import Execution, Reason, execution_id
+from dkronpy.core.model.runs.execution import Execution, Reason
+from dkronpy.core.values.units import MILLISECOND, TimeNs
 from dkronpy.storage.catalog.job_names import job_name
 from dkronpy.storage.history.contract import Query
 
@@ -24,9 +25,7 @@ from dkronpy.storage.history.contract import Query
 
 MAX_RECENT: Final = 50
 MAX_RUNS: Final = 5000
-_AT_ONCE: Final = 8
-"""How many queries are sent to the history at the same time."""
-_MS: Final = 1_000_000
+_MAX_CONCURRENT_QUERIES: Final = 8
 
 
 class TickShape(msgspec.Struct, frozen=True, gc=False):
@@ -63,22 +62,22 @@ class HistoryRoutes(ContextResource, tag="executions"):
     async def recent(
         self,
         request: web.Request,
-        names: Annotated[JobNames, Named("job")],
+        names: Annotated[JobNames, Alias("job")],
         limit: Annotated[int, integer(1, MAX_RECENT)] = 15,
     ) -> dict[str, list[TickShape]]:
         """The latest executions of several jobs, in a compact form.
 
         limit: Runs of each job.
         200: By job, newest first."""
-        turn, visibility = asyncio.Semaphore(_AT_ONCE), self._context.visibility(request)
+        semaphore, visibility = asyncio.Semaphore(_MAX_CONCURRENT_QUERIES), self._context.visibility(request)
 
         async def ticks(name: str) -> list[TickShape]:
             job = job_name(self._mirror, name)
             if not visibility.sees(job):
                 return []
-            async with turn:
+            async with semaphore:
                 executions, _ = await self._context.executions.page(Query(job=job), limit=limit)
-            return [_tick(execution) for execution in executions]
+            return [_to_tick(execution) for execution in executions]
 
         executions = await asyncio.gather(*(ticks(name) for name in names))
         return dict(zip(names, executions, strict=True))
@@ -87,46 +86,44 @@ class HistoryRoutes(ContextResource, tag="executions"):
     async def history(
         self, request: web.Request, stored: ExistingJob, limit: Annotated[int, integer(1, MAX_RUNS)] = 2000
     ) -> JsonResponse[HistoryColumnsShape]:
-        """The newest executions of a job as columns, newest first, in a compact form.
-
-        200: Columns of equal length."""
+        """The newest executions of a job as compact columns of equal length, newest first."""
         name = stored.value.name
         executions, complete = await self._context.executions.newest(Query(job=name), limit)
         counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
-        response = answer(request, _columns(counted, more=not complete))
+        response = answer(request, _to_columns(counted, more=not complete))
         response.enable_compression()
         return response
 
 
-def _tick(execution: Execution) -> TickShape:
+def _to_tick(execution: Execution) -> TickShape:
     seconds = None
     if execution.started is not None and execution.finished is not None:
         seconds = (execution.finished - execution.started) / 1e9
     return TickShape(
-        id=execution_id(execution.group, execution.attempt, execution.node),
+        id=execution.id,
         state=execution.state,
         at=time_or_null(execution.started or execution.fire or execution.group),
         seconds=seconds,
     )
 
 
-def _columns(executions: list[Execution], *, more: bool) -> HistoryColumnsShape:
+def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsShape:
     return HistoryColumnsShape(
         more=more,
-        id=[execution_id(e.group, e.attempt, e.node) for e in executions],
+        id=[e.id for e in executions],
         state=[e.state for e in executions],
         attempt=[e.attempt for e in executions],
         count=[e.count for e in executions],
-        fire=[_ms(e.fire or e.group) for e in executions],
-        decided=[_ms(e.decided) for e in executions],
-        started=[_ms(e.started) for e in executions],
-        finished=[_ms(e.finished) for e in executions],
-        start_delay=[None if e.start_delay is None else e.start_delay // _MS for e in executions],
+        fire=[_to_milliseconds(e.fire or e.group) for e in executions],
+        decided=[_to_milliseconds(e.decided) for e in executions],
+        started=[_to_milliseconds(e.started) for e in executions],
+        finished=[_to_milliseconds(e.finished) for e in executions],
+        start_delay=[None if e.start_delay is None else e.start_delay // MILLISECOND for e in executions],
     )
 
 
-def _ms(ns: int | None) -> int | None:
-    return ns // _MS if ns else None
+def _to_milliseconds(ns: TimeNs | None) -> int | None:
+    return ns // MILLISECOND if ns else None
 
 
 # ---- GET /v1/retention: how much the history keeps.
@@ -157,19 +154,19 @@ class RetentionRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/retention", Need.VIEW)
     async def retention(self, request: web.Request) -> RetentionShape:
         """How much the history keeps of each job, unless the job has limits of its own."""
-        kept, history = retention_of(self._settings()), self._services.history
+        retention, history = retention_of(self._settings()), self._services.history
         shape = RetentionShape(
-            count=_limit(kept.count, MOST_RUNS),
-            age=seconds_or_null(kept.age),
-            size=kept.size,
-            failed_count=kept.failed_count,
-            failed_age=seconds_or_null(kept.failed_age),
-            output=_limit(kept.output, NO_LIMIT),
+            count=_limit_or_null(retention.count, MOST_RUNS),
+            age=seconds_or_null(retention.age),
+            size=retention.size,
+            failed_count=retention.failed_count,
+            failed_age=seconds_or_null(retention.failed_age),
+            output=_limit_or_null(retention.output, NO_LIMIT),
             max_runs=history.max_runs,
             max_output=history.max_output,
         )
         return shape
 
 
-def _limit(amount: int, no_limit: int) -> int | None:
+def _limit_or_null(amount: int, no_limit: int) -> int | None:
     return None if amount >= no_limit else amount

@@ -14,7 +14,7 @@ from dkronpy.api.base.describe import array_of, schema_ref
 from dkronpy.api.base.parameters import DeferredBody, InBody, WritableJob
 from dkronpy.api.base.query import SwitchFlag
 from dkronpy.api.base.requests import decode, read_body
-from dkronpy.api.base.responses import Problem, invalid
+from dkronpy.api.base.responses import invalid, retry_later
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
@@ -24,11 +24,9 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.job_names import deleted_until
 
 MAX_IMPORT: Final = 16 << 20
-"""The most bytes in the body of a request."""
 MAX_IMPORT_ERRORS: Final = 100
-"""The most errors in a response."""
 COUNT_WAIT: Final = 30.0
-"""How many seconds the leader has to count the executions."""
+"""How long the leader may take to add the executions to the job's counters."""
 _read_executions: Final = partial(read_body, max_bytes=MAX_IMPORT)
 _ImportBody = Annotated[bytes, InBody(array_of(schema_ref("FinishedExecution")), _read_executions, required=True)]
 
@@ -51,8 +49,8 @@ class ImportRoutes(ContextResource, tag="executions"):
             they ended: one that ended before the last counted one is stored, but not counted."""
         name = job.name
         if name in self._mirror.clears or deleted_until(self._mirror, name) is not None:
-            raise Problem(409, f"the history of job {name!r} is being deleted: try again", headers={"Retry-After": "1"})
-        executions, chunks = self._checked(decode(await body()), name)
+            raise retry_later(f"the history of job {name!r} is being deleted: try again", status=409)
+        executions, chunks = self._parse_executions(decode(await body()), name)
         await self._services.history.write(executions, chunks)
         self._auditor.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
         if count:
@@ -60,15 +58,13 @@ class ImportRoutes(ContextResource, tag="executions"):
                 async with asyncio.timeout(COUNT_WAIT):
                     await self._catalog.requests.count(name, executions)
             except TimeoutError:
-                raise Problem(
-                    503,
+                raise retry_later(
                     "the executions are stored, but no server leads and counts them: add them again, and each is "
-                    "counted once",
-                    headers={"Retry-After": "1"},
+                    "counted once"
                 ) from None
         return ImportedShape(len(executions))
 
-    def _checked(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
+    def _parse_executions(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
         if not isinstance(data, list):
             raise invalid(("", "the body must be a JSON list of executions"))
         executions: list[Execution] = []

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from dkronpy.api.base.describe import STRING, HttpHeader, MediaTypes, schema_ref
 from dkronpy.api.base.parameters import Deferred, JobName
-from dkronpy.api.base.query import Named, SwitchFlag, integer, with_default
+from dkronpy.api.base.query import Alias, SwitchFlag, integer, with_default
 from dkronpy.api.base.responses import encode
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import execution_shape
@@ -30,12 +30,11 @@ from dkronpy.storage.history.contract import HistoryError, StoredOutput
 
 log = logging.getLogger(__name__)
 
-_PIECE: Final = 1 << 18
-"""How many bytes are read from the history at a time."""
-_PATIENCE: Final = 5.0
+_READ_CHUNK_BYTES: Final = 1 << 18
+_LATE_OUTPUT_TIMEOUT_SECONDS: Final = 5.0
 """How many seconds a stream waits for the rest of the output after the execution has ended. The output is stored
 shortly after the end is known, or never if the node lost it."""
-_Offset = Annotated[int, with_default(integer(-(2**53)), 0), Named("offset")]
+_Offset = Annotated[int, with_default(integer(-(2**53)), 0), Alias("offset")]
 _LAST_EVENT_ID: Final = HttpHeader("Last-Event-ID", "Resumes after the event with this id.")
 _OutputResponse = Annotated[
     web.StreamResponse,
@@ -75,31 +74,31 @@ class OutputRoutes(ContextResource, tag="executions"):
                 offset = int(resumed)
             return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
         await self._context.executions.settled([execution])
-        return await self._whole(request, key, offset)
+        return await self._send_stored(request, key, offset)
 
-    async def _whole(self, request: web.Request, key: Key, offset: int) -> web.StreamResponse:
+    async def _send_stored(self, request: web.Request, key: Key, offset: int) -> web.StreamResponse:
         """Return the stored output from the offset up to the first gap, byte for byte. A long one is sent in parts."""
-        piece = await self._read(key, offset)
-        end = piece.start + len(piece.data)
+        chunk = await self._read(key, offset)
+        end = chunk.start + len(chunk.data)
         headers = {
             "Content-Type": "text/plain; charset=utf-8",
             "X-Content-Type-Options": "nosniff",
-            "X-Output-Start": str(piece.start),
-            "X-Output-Size": str(piece.size),
+            "X-Output-Start": str(chunk.start),
+            "X-Output-Size": str(chunk.size),
         }
-        if end >= piece.size:
-            return web.Response(body=piece.data, headers=headers)
+        if end >= chunk.size:
+            return web.Response(body=chunk.data, headers=headers)
         response = web.StreamResponse(headers=headers)
         await self._context.streams.begin(request, response)
         if request.method == "HEAD":
             return response
         try:
-            while piece.data:
-                await response.write(piece.data)
-                piece = await self._read(key, end)
-                if piece.start != end:
+            while chunk.data:
+                await response.write(chunk.data)
+                chunk = await self._read(key, end)
+                if chunk.start != end:
                     break
-                end += len(piece.data)
+                end += len(chunk.data)
         except HistoryError as error:  # too late for another status: the client sees that the end is missing
             log.warning("can't read the rest of an output: %s", error, extra={"job": key[0]})
             if request.transport is not None:
@@ -114,35 +113,36 @@ class OutputRoutes(ContextResource, tag="executions"):
         replaced."""
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
         clock = asyncio.get_running_loop().time
-        patient_until = clock() + _PATIENCE
-        with self._changes(key) as changed:
+        deadline = clock() + _LATE_OUTPUT_TIMEOUT_SECONDS
+        with self._watch_execution(key) as changed:
             alive = True
             while alive:
                 execution = await self._context.executions.get(key)
-                over = execution is None or execution.state.final
+                has_ended = execution is None or execution.state.final
                 before = offset
-                while (piece := await self._read(key, offset)).data:
-                    if piece.start != offset:
+                while (chunk := await self._read(key, offset)).data:
+                    # After a gap in the output, the bytes of an incomplete character are useless.
+                    if chunk.start != offset:
                         decoder.reset()
-                    held = len(decoder.getstate()[0])
-                    text = decoder.decode(piece.data)
-                    offset = piece.start + len(piece.data)
-                    await self._send(stream, piece.start - held, text, offset - len(decoder.getstate()[0]))
-                if not over or offset != before:
-                    patient_until = clock() + _PATIENCE
+                    undecoded = len(decoder.getstate()[0])
+                    text = decoder.decode(chunk.data)
+                    offset = chunk.start + len(chunk.data)
+                    await self._send(stream, chunk.start - undecoded, text, offset - len(decoder.getstate()[0]))
+                if not has_ended or offset != before:
+                    deadline = clock() + _LATE_OUTPUT_TIMEOUT_SECONDS
                 offset = max(offset, 0)
-                if execution is None or (over and (offset >= execution.output_size or clock() > patient_until)):
-                    held = len(decoder.getstate()[0])
-                    await self._send(stream, offset - held, decoder.decode(b"", final=True), offset)
+                if execution is None or (has_ended and (offset >= execution.output_size or clock() > deadline)):
+                    undecoded = len(decoder.getstate()[0])
+                    await self._send(stream, offset - undecoded, decoder.decode(b"", final=True), offset)
                     if times and execution is not None and execution.output_marks and offset == execution.output_size:
-                        await stream.write(sent_event("times", _times(execution), str(offset)))
+                        await stream.write(sent_event("times", _encode_times(execution), str(offset)))
                     record = None if execution is None else execution_shape(execution, None, with_output=False)
                     await stream.write(sent_event("end", encode(record), str(offset)))
                     return
                 alive = await stream.wait(changed)
 
     @contextmanager
-    def _changes(self, key: Key) -> Generator[asyncio.Event]:
+    def _watch_execution(self, key: Key) -> Generator[asyncio.Event]:
         """Yield an event that is set whenever the execution's output or record changes."""
         job, group, attempt, node = key
         id = execution_id(group, attempt, node)
@@ -159,15 +159,15 @@ class OutputRoutes(ContextResource, tag="executions"):
                 unsubscribe()
 
     @staticmethod
-    async def _send(stream: Stream, offset: int, text: str, following: int) -> None:
+    async def _send(stream: Stream, offset: int, text: str, next_offset: int) -> None:
         if text:
-            await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(following)))
+            await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(next_offset)))
 
     async def _read(self, key: Key, offset: int) -> StoredOutput:
-        return await self._services.history.output(*key, offset=offset, limit=_PIECE)
+        return await self._services.history.output(*key, offset=offset, limit=_READ_CHUNK_BYTES)
 
 
-def _times(execution: Execution) -> bytes:
+def _encode_times(execution: Execution) -> bytes:
     """Return the data of the event `times`."""
     decoded = OutputMarks.decode(execution.output_marks)
     marks = [{"line": line, "time": rfc3339(second * SECOND)} for line, second in decoded.marks]

@@ -1,4 +1,4 @@
-"""The routes of runs, and of the triggers that start them."""
+"""The routes of runs and of triggers. A trigger is a request to run a job outside its schedule."""
 
 from __future__ import annotations
 
@@ -16,13 +16,7 @@ from dkronpy.api.base.parameters import Deferred, InPath, JobName
 from dkronpy.api.base.responses import CountedList, JsonResponse, Problem, answer
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import ExecutionShape, Int64, RawObject, RunId, Timestamp, time_or_null
-from dkronpy.api.runs.executions import (
-    MAX_RUN_ID,
-    LastLineFlag,
-    OutputSizeLimit,
-    output_tail,
-    shapes_with_output,
-)
+from dkronpy.api.runs.executions import MAX_RUN_ID, LastLineFlag, OutputSizeLimit, output_tail, shapes_with_output
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
@@ -72,7 +66,7 @@ class RunRoutes(ContextResource, tag="executions"):
         name: JobName,
         id: _RunInPath,
         limit: Deferred[OutputSizeLimit],
-        last_line: LastLineFlag = False,
+        last_line: LastLineFlag,
     ) -> RunResultShape:
         """How far a run has come, and its executions. Every run is found from the moment it is triggered.
 
@@ -88,17 +82,17 @@ class RunRoutes(ContextResource, tag="executions"):
         tail = output_tail(limit(), len(found))
         executions = await shapes_with_output(self._context, request, found, tail, last_line)
         run = Run(found) if found else None
-        return RunResultShape(name, group, str(group), _progress(run), run is not None and run.succeeded, executions)
+        return RunResultShape(name, group, str(group), _progress_of(run), run is not None and run.succeeded, executions)
 
     async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
-        """Return the run's executions: none while it is a trigger. Return None if there is no such run."""
+        """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
         if (name, group) in self._mirror.triggers:
             return ()
         executions, _ = await self._context.executions.newest(Query(job=name, group=group))
         return executions or None
 
 
-def _progress(run: Run | None) -> Progress:
+def _progress_of(run: Run | None) -> Progress:
     if run is None or run.placeholder is not None:
         return Progress.WAITING
     return Progress.ENDED if run.complete else Progress.RUNNING
@@ -107,7 +101,7 @@ def _progress(run: Run | None) -> Progress:
 # ---- /v1/triggers and /v1/jobs/{job}/triggers: list and cancel triggers whose runs have not started.
 
 CANCEL_WAIT: Final = 5.0
-"""How many seconds to wait for the leader to cancel the trigger before responding with 202."""
+"""If the leader takes longer to cancel the trigger, the response is 202."""
 
 
 class TriggerShape(msgspec.Struct, frozen=True):
@@ -152,7 +146,8 @@ class TriggerRoutes(ContextResource, tag="jobs"):
         trigger = self._mirror.triggers.get((name, group))
         if trigger is None:
             raise Problem(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
-        shape = _shape(name, group, trigger.value)
+        shape = _describe_trigger(name, group, trigger.value)
+        # A run that never got a node is recorded as attempt 0 without a node's name.
         key = (name, group, 0, "")
         await self._catalog.requests.cancel(name, group, by=by(request))
         try:
@@ -168,14 +163,14 @@ class TriggerRoutes(ContextResource, tag="jobs"):
     def _list(self, request: web.Request, names: Iterable[str]) -> CountedList[TriggerShape]:
         jobs = {name: self._mirror.jobs[name].value for name in names}
         waiting = [
-            _shape(name, group, stored.value)
+            _describe_trigger(name, group, stored.value)
             for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
             if name in jobs and stored.value.since >= jobs[name].created
         ]
         return answer(request, waiting, headers={"X-Total-Count": str(len(waiting))})
 
 
-def _shape(name: str, group: int, record: TriggerRecord) -> TriggerShape:
+def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerShape:
     return TriggerShape(
         job_name=name,
         group=group,

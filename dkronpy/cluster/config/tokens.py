@@ -1,8 +1,7 @@
-"""The file of HTTP tokens. Each line is `read TOKEN [NAME]` or `write TOKEN [NAME]`. A `#` at the beginning of a word
-starts a comment. The token and its name can be in quotes.
+"""Reads the file of HTTP tokens. Each line is `read TOKEN [NAME]` or `write TOKEN [NAME]`. A `#` at the beginning of a
+word starts a comment. The token and its name can be in quotes.
 
-Only digests are kept in memory, so the settings can be shown without revealing a token.
-"""
+Only digests are kept in memory, so the settings can be shown without revealing a token."""
 
 from __future__ import annotations
 
@@ -20,9 +19,9 @@ from dkronpy.util.files.text import FormatError, decoded, read_bytes
 if TYPE_CHECKING:
     from pathlib import Path
 
-_MIN_LENGTH: Final = 16
-_FORM: Final = "write one token per line: read|write TOKEN [NAME]"
-_WORD: Final = re.compile(r"""#.*|"[^"]*"(?!\S)|'[^']*'(?!\S)|\S+""")
+_MIN_TOKEN_CHARS: Final = 16
+_FORMAT_HINT: Final = "write one token per line: read|write TOKEN [NAME]"
+_WORD_PATTERN: Final = re.compile(r"""#.*|"[^"]*"(?!\S)|'[^']*'(?!\S)|\S+""")
 _QUOTES: Final = ('"', "'")
 
 
@@ -65,7 +64,7 @@ def read_tokens(path: Path) -> TokenFile:
         return TokenFile((), (f"{path}: can't be read: {error.strerror}",), ())
     tokens: dict[bytes, Token] = {}
     earlier: dict[bytes, Token | None] = {}
-    """The tokens of version 0.1 that differ. None: several lines had the same one, which was an error."""
+    """The tokens as version 0.1 read them, where that differs. None marks a duplicate, which 0.1 rejected."""
     problems: list[str] = []
     warnings: list[str] = []
     if mode & 0o077:
@@ -74,35 +73,35 @@ def read_tokens(path: Path) -> TokenFile:
     for number, text_line in enumerate(text.split("\n"), 1):
         where = f"{path}, line {number}"
         try:
-            line = _parse(text_line)
+            line = _parse_line(text_line)
         except ValueError as error:
-            problems.append(f"{where}: {error}: {_FORM}")
+            problems.append(f"{where}: {error}: {_FORMAT_HINT}")
             continue
         if line is None:
             continue
-        token = _token(line, line.token, number)
+        token = _make_token(line, line.token, number)
         if token.digest in lines:
             problems.append(f"{where}: same token as in line {lines[token.digest]}: remove one")
             continue
         lines[token.digest] = number
         tokens[token.digest] = token
-        if len(line.token) < _MIN_LENGTH:
-            fix = f"the token is easy to guess: use at least {_MIN_LENGTH} characters; dkron keygen makes one"
-            if len(line.name) >= _MIN_LENGTH:
+        if len(line.token) < _MIN_TOKEN_CHARS:
+            fix = f"the token is easy to guess: use at least {_MIN_TOKEN_CHARS} characters; dkron keygen makes one"
+            if len(line.name) >= _MIN_TOKEN_CHARS:
                 fix = "the token is shorter than its name, which logs contain: write the token first"
             warnings.append(f"{where}: {fix}")
         if line.hint:
             warnings.append(f"{where}: {line.hint}")
         if line.earlier:
-            old = _token(line, line.earlier, number)
+            old = _make_token(line, line.earlier, number)
             earlier[old.digest] = None if old.digest in earlier else old
     if not tokens and not problems:
-        problems.append(f"{path}: contains no tokens: {_FORM}")
+        problems.append(f"{path}: contains no tokens: {_FORMAT_HINT}")
     still_valid = (old for old in earlier.values() if old is not None and old.digest not in tokens)
     return TokenFile((*tokens.values(), *still_valid), tuple(problems), tuple(warnings))
 
 
-class _Line(NamedTuple):
+class _TokenLine(NamedTuple):
     scope: Scope
     token: str
     name: str
@@ -112,40 +111,40 @@ class _Line(NamedTuple):
     """What to change in the line."""
 
 
-def _token(line: _Line, text: str, number: int) -> Token:
+def _make_token(line: _TokenLine, text: str, number: int) -> Token:
     return Token(line.scope, line.name or f"token-{number}", hashlib.sha256(text.encode()).digest())
 
 
-def _parse(text: str) -> _Line | None:
+def _parse_line(text: str) -> _TokenLine | None:
     """Parse a line; return None if it is empty. Raises ValueError, which never shows the token.
 
     In version 0.1, a token ended at its first `#`, and quotes belonged to it."""
-    words = [word for word in _WORD.findall(text) if not word.startswith("#")]
-    before = text.partition("#")[0].split()
+    words = [word for word in _WORD_PATTERN.findall(text) if not word.startswith("#")]
+    legacy_words = text.partition("#")[0].split()
     hint = ""
-    if len(words) > 3 and 2 <= len(before) <= 3:
-        words, hint = before, "put a blank before the # of a comment"
+    if len(words) > 3 and 2 <= len(legacy_words) <= 3:
+        words, hint = legacy_words, "put a blank before the # of a comment"
     if not words:
         return None
     if words[0].lower() not in tuple(Scope):
         # Don't show the word: if the scope is missing, it is the token.
         raise ValueError(f"the first word must be read or write{suggestion(words[0], Scope)}")
-    token, name, *rest = *map(_unquoted, words[1:]), "", ""
+    token, name, *rest = *map(_unquote, words[1:]), "", ""
     if not token or not (token.isascii() and token.isprintable()) or " " in token or any(rest):
         raise ValueError("after the scope, write a token of ASCII characters and at most one name")
-    line = _Line(Scope(words[0].lower()), token, name, hint=hint)
+    line = _TokenLine(Scope(words[0].lower()), token, name, hint=hint)
     if token != words[1]:
         return line._replace(earlier="" if "#" in token else words[1])
-    old = before[1]
+    old = legacy_words[1]
     if old == token:
         return line
     hint = "the # is part of the token: put a blank before it if it starts a comment"
-    if len(old) < _MIN_LENGTH:
+    if len(old) < _MIN_TOKEN_CHARS:
         return line._replace(hint=f"{hint}. The part before the # is no longer accepted as a token")
     return line._replace(
         earlier=old, hint=f"{hint}. The part before the # is still accepted, too: put the token in quotes to stop that"
     )
 
 
-def _unquoted(word: str) -> str:
+def _unquote(word: str) -> str:
     return word[1:-1] if len(word) > 1 and word[0] == word[-1] and word[0] in _QUOTES else word

@@ -1,6 +1,7 @@
-"""The options of executors and processors that Dkron runs with, although they are invalid here.
+"""Amends the options of executors and processors that work in Dkron, although they are invalid here.
 
-Each gets the value that has the same effect. Options with which every run of Dkron fails stay as they are."""
+Each option gets the valid value that has the same effect. Options with which every run fails in Dkron stay
+unchanged."""
 
 from __future__ import annotations
 
@@ -31,8 +32,8 @@ _Rule = Callable[[str], Amendment | None]
 
 def lenient_config(executor: str, config: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
     """Return an `executor_config` as Dkron uses it, and add what differs to `notes`."""
-    options = _amended("executor_config", config, _RULES.get(executor, {}), notes)
-    for option, needed in _USELESS_ALONE.get(executor, ()):
+    options = _amend_options("executor_config", config, _RULES.get(executor, {}), notes)
+    for option, needed in _DEPENDENT_OPTIONS.get(executor, ()):
         if options.get(option) and not options.get(needed):
             del options[option]
             notes.append((f"executor_config.{option}", f"is ignored without {needed}: write both or none"))
@@ -41,26 +42,26 @@ def lenient_config(executor: str, config: Mapping[str, Any], notes: Notes) -> di
 
 def lenient_processor(name: str, options: Mapping[str, Any], notes: Notes) -> dict[str, Any]:
     """Return the options of a processor as Dkron uses them, and add what differs to `notes`."""
-    return _amended(f"processors.{name[:80]}", options, {"forward": _off, "onSuccess": _off}, notes)
+    return _amend_options(f"processors.{name[:80]}", options, {"forward": _else_false, "onSuccess": _else_false}, notes)
 
 
-def _amended(path: str, options: Mapping[str, Any], rules: Mapping[str, _Rule], notes: Notes) -> dict[str, Any]:
-    kept: dict[str, Any] = {}
+def _amend_options(path: str, options: Mapping[str, Any], rules: Mapping[str, _Rule], notes: Notes) -> dict[str, Any]:
+    amended: dict[str, Any] = {}
     for name, value in options.items():
         if value is None or not name:
             amendment = Amendment(None, "is null, so it is ignored" if name else "has no name, so it is ignored")
         else:
             amendment = rules[name](value) if name in rules and value and isinstance(value, str) else None
         if amendment is None:
-            kept[name] = value
+            amended[name] = value
             continue
         notes.append((f"{path}.{name[:80]}", amendment.message))
         if amendment.text is not None:
-            kept[name] = amendment.text
-    return kept
+            amended[name] = amendment.text
+    return amended
 
 
-def _reads(parse: Callable[[str], object], text: str) -> bool:
+def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
     try:
         parse(text)
     except ValueError:
@@ -68,24 +69,24 @@ def _reads(parse: Callable[[str], object], text: str) -> bool:
     return True
 
 
-def _is_switch(text: str) -> bool:
+def _is_boolean(text: str) -> bool:
     return isinstance(as_switch(text), bool) or bool(secrets_in(text))
 
 
-def _off(text: str) -> Amendment | None:
-    if _is_switch(text):
+def _else_false(text: str) -> Amendment | None:
+    if _is_boolean(text):
         return None
     return Amendment(None, "is neither true nor false, so it is ignored: write true or false")
 
 
-def _on(text: str) -> Amendment | None:
-    if _is_switch(text):
+def _else_true(text: str) -> Amendment | None:
+    if _is_boolean(text):
         return None
     return Amendment("true", "is neither true nor false, so it counts as true: write true or false")
 
 
-def _env(text: str) -> Amendment | None:
-    if "\0" in text or _reads(lambda text: parse_environment(environment_text(text)), text):
+def _amend_env(text: str) -> Amendment | None:
+    if "\0" in text or _is_parsable(lambda text: parse_environment(environment_text(text)), text):
         return None
     parts = [part.partition("=") for part in text.split(",")]
     variables = {name: value for name, equals, value in parts if name and equals}
@@ -93,7 +94,7 @@ def _env(text: str) -> Amendment | None:
     return Amendment(environment_text(variables) if variables else None, message)
 
 
-def _headers(text: str) -> Amendment | None:
+def _amend_headers(text: str) -> Amendment | None:
     fix = 'write a JSON list such as ["Name: value"]'
     try:
         decoded = msgspec.json.decode(text)
@@ -104,49 +105,58 @@ def _headers(text: str) -> Amendment | None:
         lines = [item for item in items if item and isinstance(item, str)]
         message = f"has entries that are empty or no texts, which are ignored: {fix}"
         return None if lines == items else Amendment(msgspec.json.encode(lines).decode(), message)
-    if _HEADER_LINES.fullmatch(text):
+    if _HEADER_LINES_PATTERN.fullmatch(text):
         return None
     return Amendment(None, f"is not a list, so it is ignored and no headers are sent: {fix}")
 
 
-def _timeout(text: str) -> Amendment | None:
-    if _reads(parse_duration, text):
+def _amend_timeout(text: str) -> Amendment | None:
+    if _is_parsable(parse_duration, text):
         return None
     if re.fullmatch(r"-[0-9]+", text):
         return Amendment("0", "is negative, so there is no time limit: write 0")
     return Amendment(None, "is not a duration, so the default of 30s applies: write seconds, or one such as 5m")
 
 
-def _codes(text: str) -> Amendment | None:
+def _amend_status_codes(text: str) -> Amendment | None:
     codes = ",".join(code[0] for code in re.finditer(r"[0-9]{3}(?=,|$)", text))
-    if _reads(parse_codes, text) or not codes:
+    if _is_parsable(parse_codes, text) or not codes:
         return None
     return Amendment(codes, f"has parts that are no status codes, which are ignored: write {codes[:80]}")
 
 
-def _url(text: str) -> Amendment | None:
+def _amend_url(text: str) -> Amendment | None:
     if " " not in text or secrets_in(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
         return None
     return Amendment(text.replace(" ", "%20"), "contains spaces, which are sent as %20: write them so")
 
 
-_HEADER_LINES: Final = re.compile(r"\s*(?:[^\s:\[{\"]+[ \t]*:.*(?:\n\s*|\Z))+")
-"""A header on each line, which Dkron ignores but dkronpy sends."""
+_HEADER_LINES_PATTERN: Final = re.compile(r"\s*(?:[^\s:\[{\"]+[ \t]*:.*(?:\n\s*|\Z))+")
+"""Matches a text with one header on each line. Dkron ignores such headers, but dkronpy sends them."""
 _RULES: Final[Mapping[str, Mapping[str, _Rule]]] = {
-    "shell": {"shell": _off, "env": _env},
+    "shell": {"shell": _else_false, "env": _amend_env},
     "http": {
-        "url": _url,
-        "headers": _headers,
-        "timeout": _timeout,
-        "expectCode": _codes,
-        "debug": _on,
-        "tlsNoVerifyPeer": _off,
+        "url": _amend_url,
+        "headers": _amend_headers,
+        "timeout": _amend_timeout,
+        "expectCode": _amend_status_codes,
+        "debug": _else_true,
+        "tlsNoVerifyPeer": _else_false,
     },
-    "kafka": {"debug": _on, "tlsEnable": _off, "tlsInsecureSkipVerify": _off},
-    "nats": {"debug": _on},
-    "rabbitmq": {"queue.create": _on, "queue.durable": _off, "queue.auto_delete": _off, "queue.exclusive": _off},
+    "kafka": {
+        "debug": _else_true,
+        "tlsEnable": _else_false,
+        "tlsInsecureSkipVerify": _else_false,
+    },
+    "nats": {"debug": _else_true},
+    "rabbitmq": {
+        "queue.create": _else_true,
+        "queue.durable": _else_false,
+        "queue.auto_delete": _else_false,
+        "queue.exclusive": _else_false,
+    },
 }
-_USELESS_ALONE: Final = {
+_DEPENDENT_OPTIONS: Final = {
     "http": (("tlsCertificateKeyFile", "tlsCertificateFile"),),
     "kafka": (("saslUsername", "saslPassword"), ("saslPassword", "saslUsername")),
 }

@@ -1,6 +1,5 @@
-"""Turns a job that Dkron takes, but that is invalid here, into a valid one with the same effect.
-
-The result has only values that earlier releases read, too. Whatever Dkron refuses stays as it is, for the checks."""
+"""Turns a job that Dkron accepts, but that is invalid here, into a valid job with the same effect. The API and imports
+use it. The result has only values that earlier releases read, too. What Dkron refuses is left for the validation."""
 
 from __future__ import annotations
 
@@ -16,9 +15,10 @@ from dkronpy.core.schedule import ScheduleError, parse
 from dkronpy.core.schedule.cron import FIELDS, Field
 from dkronpy.core.values.fields import MAX_ENTRIES, MAX_NAME, MAX_TEXT, MAX_VALUE
 from dkronpy.core.values.times import has_offset, parse_rfc3339
+from dkronpy.core.values.units import TimeNs
 
 _Json = dict[str, Any]
-_KEYS: Final = frozenset((
+_DKRON_FIELDS: Final = frozenset((
     "name", "displayname", "timezone", "schedule", "owner", "owner_email", "disabled", "tags", "metadata", "retries",
     "parent_job", "processors", "concurrency", "executor", "executor_config", "ephemeral", "starts_at", "expires_at",
 ))  # fmt: skip
@@ -26,48 +26,48 @@ _KEYS: Final = frozenset((
 
 
 def with_plain_keys(job: _Json) -> _Json:
-    """Return a job's JSON object with Dkron's keys in lower case: it reads them in any case, and the last one wins."""
+    """Return a job's JSON object with Dkron's keys in lower case. Dkron ignores their case, and the last key wins."""
     if "".join(job).islower():
         return job
-    return {key.lower() if key.lower() in _KEYS else key: value for key, value in job.items()}
+    return {key.lower() if key.lower() in _DKRON_FIELDS else key: value for key, value in job.items()}
 
 
 def lenient(document: _Json, *, stored: bool = False) -> tuple[_Json, Notes]:
-    """Return the amended job, and what was ignored or changed.
+    """Return the amended job, and notes on what was ignored or changed.
 
-    `stored`: the job comes from a store or a backup, so nobody can correct it first. Then it is also made to fit the
-    limits of this server, and a job that could never run there arrives as one that does not run here."""
+    `stored` says that the job comes from Dkron's store or a backup, so nobody can correct it first. Then it is also
+    made to fit this server's limits, and a job that could never run in Dkron does not run here either."""
     job, notes = {**document}, Notes()
     if isinstance(config := job.get("executor_config"), dict):
         job["executor_config"] = lenient_config(str(job.get("executor")), config, notes)
     if isinstance(processors := job.get("processors"), dict):
         job["processors"] = {
-            name: lenient_processor(name, _map(processors, name), notes)
+            name: lenient_processor(name, _get_object(processors, name), notes)
             if options is None or isinstance(options, dict)
             else options
             for name, options in cast("_Json", processors).items()
         }
     for field in ("metadata", "tags"):
-        for key, value in _map(job, field).items():
+        for key, value in _get_object(job, field).items():
             if value is None:
-                _put(job, field, key, Amendment("", 'is null, so it counts as "": write that, or remove it'), notes)
-            elif field == "tags" and isinstance(value, str) and (tag := _tag(value, stored=stored)):
-                _put(job, field, key, tag, notes)
+                _amend(job, field, key, Amendment("", 'is null, so it counts as "": write that, or remove it'), notes)
+            elif field == "tags" and isinstance(value, str) and (tag := _amend_tag(value, stored=stored)):
+                _amend(job, field, key, tag, notes)
     if type(retries := job.get("retries")) is int and MAX_RETRIES < retries < 2**64:
         job["retries"] = MAX_RETRIES
         notes.append(("retries", f"is more than allowed, so there are {MAX_RETRIES}"))
-    _times(job, notes, stored=stored)
+    _amend_times(job, notes, stored=stored)
     if stored:
-        _fit(job, notes)
+        _fit_to_limits(job, notes)
     return job, notes
 
 
-def _map(job: _Json, field: str) -> _Json:
+def _get_object(job: _Json, field: str) -> _Json:
     value = job.get(field)
     return cast("_Json", value) if isinstance(value, dict) else {}
 
 
-def _put(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes) -> None:
+def _amend(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes) -> None:
     """Replace an entry of one of the job's objects, in a copy of it."""
     job[field] = {**job[field], key: amendment.text}
     if amendment.text is None:
@@ -75,7 +75,7 @@ def _put(job: _Json, field: str, key: str, amendment: Amendment, notes: Notes) -
     notes.append((f"{field}.{key[:80]}", amendment.message))
 
 
-def _tag(value: str, *, stored: bool) -> Amendment | None:
+def _amend_tag(value: str, *, stored: bool) -> Amendment | None:
     try:
         split_count(value)
     except ValueError:
@@ -95,26 +95,28 @@ def _tag(value: str, *, stored: bool) -> Amendment | None:
 
 # ---- Schedules and times.
 
-_NEVER: Final = Amendment("@manually", "never fires, so it becomes @manually")
-_NO_INTERVAL: Final = re.compile(r"@every (?:0|0+(?:[nuµm]?s|[mh])|-(?:[0-9.]+(?:[nuµm]?s|[mh]))+)")
-_ITEM: Final = re.compile(r"(?:(?P<star>[*?])(?:-\w+)?|\+?(?P<first>\w+)(?:-\w+)?)(?:/(?P<step>[0-9]{1,9}))?", re.ASCII)
+_NEVER_FIRES: Final = Amendment("@manually", "never fires, so it becomes @manually")
+_NO_INTERVAL_PATTERN: Final = re.compile(r"@every (?:0|0+(?:[nuµm]?s|[mh])|-(?:[0-9.]+(?:[nuµm]?s|[mh]))+)")
+_CRON_ITEM_PATTERN: Final = re.compile(
+    r"(?:(?P<star>[*?])(?:-\w+)?|\+?(?P<first>\w+)(?:-\w+)?)(?:/(?P<step>[0-9]{1,9}))?", re.ASCII
+)
 
 
 def lenient_schedule(text: str, job: str) -> Amendment | None:
-    """Return how a schedule is written here, if only Dkron reads it as it is."""
+    """Return the equivalent of a schedule that only Dkron can read; None if it is valid here or can't be amended."""
     if not _schedule_error(text, job):
         return None
-    if _NO_INTERVAL.fullmatch(text):
+    if _NO_INTERVAL_PATTERN.fullmatch(text):
         return Amendment("@every 1s", "has an interval below one second, so it becomes @every 1s")
     if text.startswith("@at "):
-        return _NEVER if _beyond(text.removeprefix("@at ")) else None
+        return _NEVER_FIRES if _compare_to_time_range(text.removeprefix("@at ")) else None
     words = text.split()
     zone = words[:1] if text.startswith(("TZ=", "CRON_TZ=")) else []
     if len(words) - len(zone) != len(FIELDS):
         return None
-    plain = " ".join([*zone, *map(_plain_field, words[len(zone) :], FIELDS)])
+    plain = " ".join([*zone, *map(_normalize_cron_field, words[len(zone) :], FIELDS)])
     if error := _schedule_error(plain, job):
-        return _NEVER if error.startswith("the schedule never fires") else None
+        return _NEVER_FIRES if error.startswith("the schedule never fires") else None
     return Amendment(plain, f"becomes {plain!r}, which fires when Dkron would")
 
 
@@ -126,11 +128,11 @@ def _schedule_error(text: str, job: str) -> str:
     return ""
 
 
-def _plain_field(text: str, field: Field) -> str:
+def _normalize_cron_field(text: str, field: Field) -> str:
     """Return a cron field without empty items, signs, ranges from a star, and steps that lead past its end."""
     items: list[str] = []
     for item in filter(None, text.split(",")):
-        if (match := _ITEM.fullmatch(item)) is None:
+        if (match := _CRON_ITEM_PATTERN.fullmatch(item)) is None:
             items.append(item)
         elif int(match["step"] or 1) > field.high - field.low:
             items.append(match["first"] or str(field.low))
@@ -139,7 +141,7 @@ def _plain_field(text: str, field: Field) -> str:
     return ",".join(items) or text
 
 
-def _times(job: _Json, notes: Notes, *, stored: bool) -> None:
+def _amend_times(job: _Json, notes: Notes, *, stored: bool) -> None:
     if job.get("timezone") == "Local":
         job["timezone"] = ""
         notes.append(("timezone", "is Go's name for the server's zone, so it is left empty, which means the same"))
@@ -148,35 +150,38 @@ def _times(job: _Json, notes: Notes, *, stored: bool) -> None:
     if isinstance(text, str) and as_dkron and (schedule := lenient_schedule(text, hashed)):
         job["schedule"] = schedule.text
         notes.append(("schedule", schedule.message))
+    # A start in the far past or an expiry in the far future has no effect. The opposite keeps the job from running.
     for field, harmless in (("starts_at", -1), ("expires_at", 1)):
-        side = _beyond(job.get(field))
+        side = _compare_to_time_range(job.get(field))
         if side == harmless:
             del job[field]
             notes.append((field, "is outside the years 1970 … 2262, so it is ignored"))
         elif side and stored:
             _disable(job, field, "is outside the years 1970 … 2262", notes)
-    starts, expires = _moment(job.get("starts_at")), _moment(job.get("expires_at"))
+    starts, expires = _parse_time(job.get("starts_at")), _parse_time(job.get("expires_at"))
     if stored and starts and expires and starts >= expires:
         _disable(job, "expires_at", "is not later than starts_at", notes)
 
 
-def _moment(value: object) -> int | None:
-    """Return the ns of a time in RFC 3339; None for anything else."""
+def _parse_time(value: object) -> TimeNs | None:
+    """Parse a time in RFC 3339; return None for anything else."""
     try:
         return parse_rfc3339(value) if isinstance(value, str) else None
     except ValueError:
         return None
 
 
-def _beyond(value: object) -> int:
-    """Return -1 for a time before those that can be stored, 1 for one after them, and 0 for anything else."""
-    if not isinstance(value, str) or not has_offset(value) or _moment(value) is not None:
+def _compare_to_time_range(value: object) -> int:
+    """Return -1 for a time that is too early to be stored, 1 for a time that is too late, and 0 for anything else."""
+    if not isinstance(value, str) or not has_offset(value) or _parse_time(value) is not None:
         return 0
-    return -1 if value < "1970-01-02" else 1 if value > "2262" else 0
+    if value < "1970-01-02":
+        return -1
+    return 1 if value > "2262" else 0
 
 
 def _disable(job: _Json, field: str, why: str, notes: Notes) -> None:
-    """Leave out a field that has kept the job from running."""
+    """Remove a field that has kept the job from running in Dkron, and disable the job instead."""
     del job[field]
     job["disabled"] = True
     notes.append((field, f"{why}, so the job never ran: it is disabled instead"))
@@ -185,7 +190,7 @@ def _disable(job: _Json, field: str, why: str, notes: Notes) -> None:
 # ---- Limits that Dkron does not have.
 
 
-def _fit(job: _Json, notes: Notes) -> None:
+def _fit_to_limits(job: _Json, notes: Notes) -> None:
     for field in ("name", "parent_job"):
         if isinstance(name := job.get(field), str) and len(name) > MAX_NAME and spelled(name) == name:
             job[field] = name_for(name)
@@ -197,13 +202,13 @@ def _fit(job: _Json, notes: Notes) -> None:
             job[field] = text[:MAX_TEXT]
             notes.append((field, f"is cut after {MAX_TEXT} characters"))
     for field, longest in (("metadata", MAX_VALUE), ("tags", MAX_TEXT)):
-        for number, (key, value) in enumerate(_map(job, field).items()):
+        for number, (key, value) in enumerate(_get_object(job, field).items()):
             if number >= MAX_ENTRIES or not 0 < len(key) <= MAX_TEXT or len(str(value)) > longest:
                 effect = ""
                 if field == "tags":  # without the tag, the job would run on more nodes
                     job["disabled"], effect = True, ", and the job is disabled"
-                _put(job, field, key, Amendment(None, f"can't be stored here, so it is left out{effect}"), notes)
+                _amend(job, field, key, Amendment(None, f"can't be stored here, so it is left out{effect}"), notes)
     unreadable = dict(options_as_text(job)[1])
-    for option, value in _map(job, "executor_config").items():
+    for option, value in _get_object(job, "executor_config").items():
         if isinstance(value, str) and (problem := unreadable.get(f"executor_config.{option}")):
-            _put(job, "executor_config", option, Amendment(None, f"is ignored: {problem}"), notes)
+            _amend(job, "executor_config", option, Amendment(None, f"is ignored: {problem}"), notes)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dkronpy.api.app import Resource
+from dkronpy.api.base.access import PerVisibility
 from dkronpy.api.base.context import Context
 from dkronpy.features.alerts.feature import AlertsFeature
 from dkronpy.features.dashboard.api.events import Events
-from dkronpy.features.dashboard.api.last_day import last_days
+from dkronpy.features.dashboard.api.last_day import LastDay
 from dkronpy.features.dashboard.api.outages import Outages
 from dkronpy.features.dashboard.api.overview import OverviewRoutes
 from dkronpy.features.dashboard.api.period import PeriodRoutes
@@ -28,7 +29,7 @@ class DashboardFeature(Feature):
         self._alerts = host.feature(AlertsFeature)
 
     def routes(self, context: Context) -> Iterable[Resource]:
-        days = last_days(context)
+        days = PerVisibility(lambda visibility: LastDay(context, visibility))
         outages = Outages(context, self._alerts.active_silences)
         overview = OverviewRoutes(context, days, self._alerts.silences, outages)
         yield overview

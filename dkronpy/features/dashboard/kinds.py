@@ -1,4 +1,4 @@
-"""The records that the dashboard keeps in the store."""
+"""Declares the dashboard's only kind of record in the store: saved views, which are bookmarks that all users share."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ def _jobs_of(view: ViewRecord) -> list[str]:
     return view.jobs
 
 
-def _audited(name: str, view: ViewRecord) -> tuple[ObjectKind, str, FieldValues]:
+def _audit_values(name: str, view: ViewRecord) -> tuple[ObjectKind, str, FieldValues]:
     return ObjectKind.VIEW, name, {"address": view.address}
 
 
+# A standby pair copies views in both directions. A view is deleted together with the last job that it names.
 VIEWS: Final = Quoted(
-    "views", ViewRecord, replace(SHARED, standby=Standby.TWO_WAY, job=DeletedWithLast(_jobs_of, _audited))
+    "views", ViewRecord, replace(SHARED, standby=Standby.TWO_WAY, job=DeletedWithLast(_jobs_of, _audit_values))
 )
 
 KINDS: Final = (VIEWS,)

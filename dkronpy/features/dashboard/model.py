@@ -1,4 +1,4 @@
-"""Views of the dashboard that are saved for everybody."""
+"""Defines and validates saved views, which are bookmarks of dashboard pages that all users share."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ from urllib.parse import parse_qs, unquote
 import msgspec
 
 from dkronpy.core.values.fields import MAX_NAME
+from dkronpy.core.values.units import TimeNs
 
 MAX_VIEWS: Final = 50
 MAX_ADDRESS: Final = 2000
-_ADDRESS: Final = re.compile(r"#/[!-~]*")
-_PAGES_OF_A_JOB: Final = frozenset({"jobs", "edit", "compare"})
+_ADDRESS_PATTERN: Final = re.compile(r"#/[!-~]*")
+_JOB_PAGES: Final = frozenset({"jobs", "edit", "compare"})
 
 
 class ViewRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """An address inside the dashboard, and when (ns) and by whom it was saved."""
+    """An address inside the dashboard, and when and by whom it was saved."""
 
     address: str
-    since: int = 0
+    since: TimeNs = 0
     by: str = ""
 
     @property
@@ -28,7 +29,7 @@ class ViewRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """The jobs that the address names."""
         path, _, query = self.address.removeprefix("#/").partition("?")
         page, *rest = path.split("/")
-        in_path = rest[:1] if page in _PAGES_OF_A_JOB else []
+        in_path = rest[:1] if page in _JOB_PAGES else []
         return [*(unquote(name) for name in in_path if name), *parse_qs(query).get("job", ())]
 
 
@@ -45,6 +46,6 @@ def check_view_address(address: str) -> str:
     """Return the address if it can only lead to a view of the dashboard. Raises ValueError."""
     if len(address) > MAX_ADDRESS:
         raise ValueError(f"has {len(address)} characters: at most {MAX_ADDRESS} are allowed")
-    if not _ADDRESS.fullmatch(address):
+    if not _ADDRESS_PATTERN.fullmatch(address):
         raise ValueError("must be a link to the dashboard from its # on, such as #/jobs?status=outage")
     return address

@@ -1,4 +1,4 @@
-"""Serves the dashboard."""
+"""Serves the dashboard's page, scripts and style sheets to browsers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from dkronpy.core.model.auth.roles import Need
 # them forever, and modules can import each other by relative paths. Only the page that names the folder is always
 # requested.
 
-_TYPES: Final = {
+_MEDIA_TYPES: Final = {
     ".css": "text/css; charset=utf-8",
     ".html": "text/html; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
@@ -37,8 +37,8 @@ _FRAME_STYLES: Final = ("css/base.css", "css/shell.css")
 """The style sheets of the frame that the page shows while it loads. They are served as one."""
 _FIRST_STYLES: Final = ("css/parts.css",)
 """All other style sheets are served as one, too: these first, then the rest by name."""
-_IMPORT: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
-_LATER_IMPORT: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)""")
+_IMPORT_PATTERN: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
+_DYNAMIC_IMPORT_PATTERN: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)""")
 
 
 @dataclass(frozen=True)
@@ -54,8 +54,8 @@ class File:
         return gzip.compress(self.body, 9, mtime=0)
 
 
-def _file(path: str, body: bytes) -> File:
-    return File(_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
+def _make_file(path: str, body: bytes) -> File:
+    return File(_MEDIA_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
 
 
 class StaticFiles:
@@ -65,23 +65,23 @@ class StaticFiles:
         bodies = {
             path.relative_to(folder).as_posix(): path.read_bytes()
             for path in sorted(folder.rglob("*"))
-            if path.suffix in _TYPES and path.is_file()
+            if path.suffix in _MEDIA_TYPES and path.is_file()
         }
         page = bodies.pop("index.html")
         frame = b"".join(bodies.pop(path) for path in _FRAME_STYLES)
         styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
         bodies["styles.css"] = b"".join(bodies.pop(path) for path in styles)
         bodies["frame.css"] = frame
-        imports = {path: _imports(_IMPORT, path, body) for path, body in bodies.items()}
-        first = _needed(imports, "main.js")
-        bodies |= _flattened(bodies, imports, first)
+        imports = {path: _find_imports(_IMPORT_PATTERN, path, body) for path, body in bodies.items()}
+        first = _transitive_imports(imports, "main.js")
+        bodies |= _flatten_imports(bodies, imports, first)
         digest = hashlib.sha256(page)
         for path, body in bodies.items():
             digest.update(f"{path}\0{len(body)}\0".encode() + body)
         self.folder: Final = digest.hexdigest()[:16]
-        self._files: Final = {path: _file(path, body) for path, body in bodies.items()}
+        self._files: Final = {path: _make_file(path, body) for path, body in bodies.items()}
         links = "\n".join(f'<link rel="modulepreload" href="{self.folder}/{path}">' for path in first)
-        self.page: Final = _file(
+        self.page: Final = _make_file(
             "index.html", page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
         )
 
@@ -90,33 +90,33 @@ class StaticFiles:
         return self._files.get(path)
 
 
-def _imports(pattern: re.Pattern[bytes], path: str, body: bytes) -> list[str]:
-    """Return the paths of the modules that a module imports in this way."""
+def _find_imports(pattern: re.Pattern[bytes], path: str, body: bytes) -> list[str]:
+    """Return the paths of the JavaScript modules whose imports in this module match the pattern."""
     folder = posixpath.dirname(path)
     return [posixpath.normpath(posixpath.join(folder, name.decode())) for name in pattern.findall(body)]
 
 
-def _needed(imports: Mapping[str, list[str]], module: str) -> list[str]:
-    """Return a module and all that it imports at once, directly or through others."""
+def _transitive_imports(imports: Mapping[str, list[str]], module: str) -> list[str]:
+    """Return a module and all modules that it imports statically, directly or indirectly."""
     modules = [module]
     for path in modules:
         modules += [name for name in dict.fromkeys(imports[path]) if name not in modules]
     return modules
 
 
-def _flattened(
+def _flatten_imports(
     bodies: Mapping[str, bytes], imports: Mapping[str, list[str]], loaded: Collection[str]
 ) -> dict[str, bytes]:
-    """Return the modules that are imported on demand, each with imports of all that it needs besides the `loaded` ones.
-    Browsers then ask for these together, and don't wait for one level of imports after the other."""
+    """Return the dynamically imported modules, each with added imports of all its dependencies that are not `loaded`.
+    Browsers then request the dependencies together, instead of one level of imports after the other."""
 
     def flat(module: str) -> bytes:
         root = "../" * module.count("/") or "./"
-        lines = (f"\nimport '{root}{path}';" for path in _needed(imports, module)[1:] if path not in loaded)
+        lines = (f"\nimport '{root}{path}';" for path in _transitive_imports(imports, module)[1:] if path not in loaded)
         return bodies[module] + "".join(lines).encode()
 
-    later = {name for path, body in bodies.items() for name in _imports(_LATER_IMPORT, path, body)}
-    return {module: flat(module) for module in later}
+    dynamic = {name for path, body in bodies.items() for name in _find_imports(_DYNAMIC_IMPORT_PATTERN, path, body)}
+    return {module: flat(module) for module in dynamic}
 
 
 # ---- The routes of the dashboard. Its files are public, so they need no token.
@@ -144,7 +144,7 @@ _HEADERS: Final = {
     "Vary": "Accept-Encoding",
     "X-Content-Type-Options": "nosniff",
 }
-_FOREVER: Final = "public, max-age=31536000, immutable"
+_CACHE_FOREVER: Final = "public, max-age=31536000, immutable"
 
 
 @cache
@@ -167,18 +167,18 @@ class DashboardRoutes(Resource):
     @route("GET /ui/", Need.NOTHING)
     @route("GET /ui/index.html", Need.NOTHING)
     async def page(self, request: web.Request) -> web.Response:
-        return _response(request, self._files.page, REVALIDATE)
+        return _respond(request, self._files.page, REVALIDATE)
 
     @route("GET /ui/{folder}/{path:.+}", Need.NOTHING)
     async def file(self, request: web.Request, folder: PathText, path: PathText) -> web.Response:
         file = self._files.get(path)
         if file is None or folder != self._files.folder:
             raise web.HTTPNotFound  # also for files of another version, whose page then reloads
-        return _response(request, file, _FOREVER)
+        return _respond(request, file, _CACHE_FOREVER)
 
 
-def _response(request: web.Request, file: File, keep: str) -> web.Response:
-    headers = {**_HEADERS, "Cache-Control": keep, "ETag": file.tag}
+def _respond(request: web.Request, file: File, cache_control: str) -> web.Response:
+    headers = {**_HEADERS, "Cache-Control": cache_control, "ETag": file.tag}
     if names(request.headers.get("If-None-Match", ""), file.tag):
         return web.Response(status=304, headers=headers)
     headers["Content-Type"] = file.media_type

@@ -1,4 +1,4 @@
-"""The views of the dashboard that are saved for everybody."""
+"""Writes saved views, which are bookmarks of dashboard pages that all users share, to the store."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class SavedViews(NamedRecords[ViewRecord]):
         return {"address": record.address}
 
     async def put(self, name: str, address: str, *, by: str) -> tuple[ViewRecord | None, ViewRecord]:
-        """Save a view, and return it as it was and as it is. Raises SpecError if there is no room for a new one."""
+        """Save a view, and return its old and its new record. Raises SpecError if there are too many views."""
 
         def make(old: ViewRecord | None) -> ViewRecord:
             if old is None and len(self._mirror.table(VIEWS)) >= MAX_VIEWS:

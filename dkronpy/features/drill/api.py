@@ -1,4 +1,5 @@
-"""/v1/drill: kill or freeze the leader, and learn what that has done to the jobs."""
+"""/v1/drill: tests failover by killing or freezing the leader, and reports what that did to the jobs. During a drill, a
+temporary job called the probe fires every second, so that every gap in scheduling shows."""
 
 from __future__ import annotations
 
@@ -27,7 +28,7 @@ from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.placement.targeting import EXPECTED
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, format_duration, parse_with_unit
+from dkronpy.core.values.units import SECOND, DurationNs, TimeNs, format_duration, parse_with_unit
 from dkronpy.features.drill.model import AFTER, SETTLING, Condition, DrillFault, Strike, probe_for, strike_of
 from dkronpy.features.drill.verdict import Evidence, Finding, Mishap, judge, silence
 from dkronpy.storage.catalog.writing import EditConflict
@@ -35,7 +36,7 @@ from dkronpy.storage.history.contract import Query
 from dkronpy.storage.history.store.history import KEPT
 
 LEAD: Final = 2_900_000_000
-"""The strike comes this long (ns) after a whole second. The probe has run twice by then, and its next fire has to wait
+"""The fault is injected this long after a whole second. The probe has run twice by then, and its next fire has to wait
 for nearly all of the failover."""
 FROZEN: Final = 10 * SECOND
 MAX_FROZEN: Final = 30 * SECOND
@@ -46,8 +47,7 @@ _FIELDS: Final[dict[str, JsonObject]] = {
     "node": NULLABLE_STRING,
     "dry_run": {"type": "boolean", "nullable": True},
 }
-_LOST: Final = 10_000
-"""How many of the newest lost executions are examined."""
+_MAX_LOST_EXECUTIONS: Final = 10_000
 
 _Fault = Annotated[DrillFault, msgspec.Meta(title="DrillFault")]
 _DrillBody = Annotated[JsonObject, InBody(object_of("fault", **_FIELDS), required=True, strict=True)]
@@ -75,7 +75,7 @@ class DrillShape(msgspec.Struct, frozen=True):
 
 
 class DrillFindingShape(msgspec.Struct, frozen=True):
-    """Fires of one job that met the same fate."""
+    """Fires of one job that had the same problem."""
 
     job: str
     count: int
@@ -118,7 +118,7 @@ class DrillResultShape(msgspec.Struct, frozen=True):
     """Runs whose result became unknown, as when a container ends with its agent."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class DrillRoutes(ContextResource, tag="cluster"):
     _ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
     """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
@@ -128,17 +128,17 @@ class DrillRoutes(ContextResource, tag="cluster"):
         members = sorted(self._cluster.members(), key=lambda member: member.name)
         return {m.name: m for m in members if m.is_server and m.status in EXPECTED}
 
-    async def _condition(self, server: Member, strike: Strike | None = None) -> Condition:
-        """Return a server's condition. If it does not answer, that is its fault."""
+    async def _poll_server(self, server: Member, injection: Strike | None = None) -> Condition:
+        """Return a server's condition. A server that does not respond gets a condition with that problem."""
         if not server.alive:
             return Condition(0, ("it is not alive",))
         try:
-            return await self._ask_server(server, strike)
+            return await self._ask_server(server, injection)
         except ConnectionError as error:
             return Condition(0, (f"it can't be asked: {error}",))
 
-    async def _conditions(self, servers: Mapping[str, Member]) -> dict[str, Condition]:
-        return dict(zip(servers, await asyncio.gather(*map(self._condition, servers.values())), strict=True))
+    async def _poll_servers(self, servers: Mapping[str, Member]) -> dict[str, Condition]:
+        return dict(zip(servers, await asyncio.gather(*map(self._poll_server, servers.values())), strict=True))
 
     # ---- the beginning
 
@@ -153,22 +153,22 @@ class DrillRoutes(ContextResource, tag="cluster"):
         duration: How long a freeze lasts, from 1s to 30s. Default: 10s.
         node: The server that must be the leader.
         dry_run: Only say what would happen."""
-        fault, frozen, wanted, dry_run = _parsed(body)
+        fault, frozen, expected_leader, dry_run = _parse_request(body)
         servers = self._servers()
-        conditions = await self._conditions(servers)
-        leader, epoch = self._fit_leader(conditions)
-        if wanted and wanted != leader:
-            raise Problem(409, f"{leader} leads now, not {wanted[:200]}: begin the drill again")
+        conditions = await self._poll_servers(servers)
+        leader, epoch = self._require_ready_leader(conditions)
+        if expected_leader and expected_leader != leader:
+            raise Problem(409, f"{leader} leads now, not {expected_leader[:200]}: begin the drill again")
         now = self._now()
-        strike = Strike(fault, leader, epoch, now - now % SECOND + LEAD, frozen)
-        no_probe = self._no_probe(strike, conditions)
+        injection = Strike(fault, leader, epoch, now - now % SECOND + LEAD, frozen)
+        no_probe = self._find_probe_obstacle(injection, conditions)
         if not dry_run:
-            await self._order(servers[leader], strike, by(request), probing=not no_probe)
+            await self._schedule_fault(servers[leader], injection, by(request), probing=not no_probe)
         shape = DrillShape(
             fault=fault,
             node=leader,
             pid=conditions[leader].pid,
-            at=rfc3339(strike.at),
+            at=rfc3339(injection.at),
             duration=format_duration(frozen),
             supervisor=conditions[leader].supervisor,
             others=[name for name in servers if name != leader],
@@ -177,8 +177,8 @@ class DrillRoutes(ContextResource, tag="cluster"):
         )
         return shape
 
-    def _fit_leader(self, conditions: Mapping[str, Condition]) -> tuple[str, int]:
-        """Return the leader and its epoch. Raises Problem 409 if the cluster is not fit for a drill."""
+    def _require_ready_leader(self, conditions: Mapping[str, Condition]) -> tuple[str, int]:
+        """Return the leader and its epoch. Raises HttpError 409 if the cluster is not ready for a drill."""
         mirror, leader = self._mirror, self._cluster.leader()
         if (probe := mirror.jobs.get(PROBE)) is not None:
             if strike_of(probe.value) is None:
@@ -200,26 +200,28 @@ class DrillRoutes(ContextResource, tag="cluster"):
             )
         return leader, mirror.epoch.value.epoch
 
-    def _no_probe(self, strike: Strike, conditions: Mapping[str, Condition]) -> str:
+    def _find_probe_obstacle(self, injection: Strike, conditions: Mapping[str, Condition]) -> str:
         """Return why the probe can't run throughout the drill; "" if it can."""
         usable = {name: condition for name, condition in conditions.items() if name not in self._mirror.drains}
-        if not usable.keys() - {strike.node}:
+        if not usable.keys() - {injection.node}:
             return "the other servers are drained"
-        if excluded := self._context.exclusions.at(probe_for(strike, disabled=False), strike.at):
+        if excluded := self._context.exclusions.at(probe_for(injection, disabled=False), injection.at):
             return f"{excluded.by} excludes all jobs now"
         return next((f"on {name}, {one.no_probe}" for name, one in usable.items() if one.no_probe), "")
 
-    async def _order(self, leader: Member, strike: Strike, author: str, *, probing: bool) -> None:
-        """Raises Problem, and the errors of the store."""
+    async def _schedule_fault(self, leader: Member, injection: Strike, author: str, *, probing: bool) -> None:
+        """Create the probe, and tell the leader when to inject the fault. Raises HttpError and StoreError."""
         catalog = self._catalog
         try:
-            await catalog.jobs.put(probe_for(strike, disabled=not probing), by=author, expect=0)
+            await catalog.jobs.put(probe_for(injection, disabled=not probing), by=author, expect=0)
         except EditConflict:
             raise Problem(409, "another drill has just begun: wait for it") from None
-        detail = f"{strike.fault} for {format_duration(strike.frozen)}" if strike.frozen else strike.fault.value
+        detail = (
+            f"{injection.fault} for {format_duration(injection.frozen)}" if injection.frozen else injection.fault.value
+        )
         catalog.auditor.note(author, Action.DRILLED, ObjectKind.NODE, leader.name, detail)
-        if faults := (await self._condition(leader, strike)).faults:
-            await catalog.jobs.delete(PROBE, by=author)  # without it, the leader does not strike
+        if faults := (await self._poll_server(leader, injection)).faults:
+            await catalog.jobs.delete(PROBE, by=author)  # Without the probe, the leader injects no fault.
             raise Problem(409, f"the drill is called off. {leader.name}: {'; '.join(faults)}")
 
     # ---- the result
@@ -231,49 +233,52 @@ class DrillRoutes(ContextResource, tag="cluster"):
         200: The drill is over.
         204: It is not over yet. Ask again."""
         probe, now = self._mirror.jobs.get(PROBE), self._now()
-        if probe is None or (strike := strike_of(probe.value)) is None:
+        if probe is None or (injection := strike_of(probe.value)) is None:
             raise Problem(404, "no drill is under way")
-        if now < strike.at + strike.frozen:
+        if now < injection.at + injection.frozen:
             return None
-        conditions = await self._conditions(self._servers())
-        victim = conditions.get(strike.node, Condition(0))
-        if victim.spared:
-            raise Problem(409, f"the drill was called off, and {strike.node} is unharmed: {victim.spared}")
-        back = victim.awake > strike.at and not victim.faults
-        since, until = probe.value.created, min(victim.awake + AFTER, strike.latest_end) if back else strike.latest_end
+        conditions = await self._poll_servers(self._servers())
+        target = conditions.get(injection.node, Condition(0))
+        if target.spared:
+            raise Problem(409, f"the drill was called off, and {injection.node} is unharmed: {target.spared}")
+        is_back = target.awake > injection.at and not target.faults
+        since = probe.value.created
+        until = min(target.awake + AFTER, injection.latest_end) if is_back else injection.latest_end
         if now < until:
             return None
 
         executions, _ = await self._context.executions.newest(Query(since=since))
-        ledger = [(fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until]
-        jobs = await self._evidence(since, until, executions, ledger)
+        probe_starts = [
+            (fire, name) for name, one in conditions.items() for fire in one.ledger if since < fire <= until
+        ]
+        jobs = await self._collect_evidence(since, until, executions, probe_starts)
         findings = [finding async for evidence in unhurried(jobs) for finding in judge(evidence)]
         if now < until + SETTLING and any(finding.open for finding in findings):
             return None
-        findings += await self._lost(strike)
+        findings += await self._find_lost_runs(injection)
         starts = (execution.started for execution in executions if execution.started is not None)
         assert self._mirror.epoch is not None, "a server has led"
         epoch = self._mirror.epoch.value
         shape = DrillResultShape(
-            fault=strike.fault,
-            node=strike.node,
-            at=rfc3339(strike.at),
-            passed=back and not any(finding.mishap in (Mishap.MISSED, Mishap.TWICE) for finding in findings),
+            fault=injection.fault,
+            node=injection.node,
+            at=rfc3339(injection.at),
+            passed=is_back and not any(finding.mishap in (Mishap.MISSED, Mishap.TWICE) for finding in findings),
             leader=epoch.node,
-            leader_changes=epoch.epoch - strike.epoch,
-            takeover_seconds=_seconds(epoch.claimed - strike.at) if epoch.epoch > strike.epoch else None,
-            back_seconds=_seconds(victim.awake - strike.at) if back else None,
-            pid=victim.pid if back else None,
-            silence_seconds=_seconds(silence(starts, since, until, now)),
+            leader_changes=epoch.epoch - injection.epoch,
+            takeover_seconds=_to_seconds(epoch.claimed - injection.at) if epoch.epoch > injection.epoch else None,
+            back_seconds=_to_seconds(target.awake - injection.at) if is_back else None,
+            pid=target.pid if is_back else None,
+            silence_seconds=_to_seconds(silence(starts, since, until, now)),
             jobs=len(jobs),
             fires=sum(len(evidence.due) for evidence in jobs),
-            witnessed=len(ledger),
-            **{mishap.value: _by_job(one for one in findings if one.mishap is mishap) for mishap in Mishap},
+            witnessed=len(probe_starts),
+            **{mishap.value: _group_by_job(one for one in findings if one.mishap is mishap) for mishap in Mishap},
         )
         return shape
 
-    async def _evidence(
-        self, since: int, until: int, executions: Sequence[Execution], ledger: Sequence[tuple[int, str]]
+    async def _collect_evidence(
+        self, since: TimeNs, until: TimeNs, executions: Sequence[Execution], probe_starts: Sequence[tuple[int, str]]
     ) -> list[Evidence]:
         """Return what is known about each job that had fires in (since, until]."""
         by_job = defaultdict[str, list[Execution]](list)
@@ -282,12 +287,12 @@ class DrillRoutes(ContextResource, tag="cluster"):
         evidence: list[Evidence] = []
         async for stored in unhurried(self._context.job_json.jobs()):
             job = stored.value
-            if due := list(self._fires(job, since, until)):
+            if due := list(self._expected_fires(job, since, until)):
                 kept = min(job.retention.count or self._settings().retention_count, KEPT)
-                evidence.append(Evidence(job, due, by_job[job.name], kept, ledger if job.name == PROBE else ()))
+                evidence.append(Evidence(job, due, by_job[job.name], kept, probe_starts if job.name == PROBE else ()))
         return evidence
 
-    def _fires(self, job: Job, since: int, until: int) -> Iterator[int]:
+    def _expected_fires(self, job: Job, since: TimeNs, until: TimeNs) -> Iterator[TimeNs]:
         """Yield the fires in (since, until] that the cluster has to start by the job's present definition."""
         schedule = None if job.external or job.ephemeral or job.shadow else readable_schedule(job)
         fire = max(since, job.since)
@@ -295,19 +300,19 @@ class DrillRoutes(ContextResource, tag="cluster"):
             if self._context.exclusions.at(job, fire) is None:
                 yield fire
 
-    async def _lost(self, strike: Strike) -> list[Finding]:
-        """Return the runs that were lost since the strike, however long before it they began."""
-        lost, _ = await self._context.executions.newest(Query(states=frozenset({State.LOST})), _LOST)
+    async def _find_lost_runs(self, injection: Strike) -> list[Finding]:
+        """Return the runs that were lost since the fault, however long before it they began."""
+        lost, _ = await self._context.executions.newest(Query(states=frozenset({State.LOST})), _MAX_LOST_EXECUTIONS)
         return [
             Finding(Mishap.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
             for run in reversed(lost)
-            if (run.finished or 0) >= strike.at
+            if (run.finished or 0) >= injection.at
         ]
 
 
-def _parsed(body: Mapping[str, Any]) -> tuple[DrillFault, int, str, bool]:
-    """Return the fault, how long (ns) it lasts, the expected leader, and whether it is a dry run. Unknown fields are
-    errors, because a misspelt `dry_run` would kill a server. Raises Problem 400."""
+def _parse_request(body: Mapping[str, Any]) -> tuple[DrillFault, DurationNs, str, bool]:
+    """Return the fault, how long it lasts, the expected leader, and whether it is a dry run. Unknown fields are errors,
+    because a misspelt `dry_run` would kill a server. Raises HttpError 400."""
     errors = [(name[:80], f"unknown field; there are {', '.join(_FIELDS)}") for name in body if name not in _FIELDS]
     fault, duration, node, dry_run = map(body.get, _FIELDS)
     frozen = FROZEN if fault == DrillFault.FREEZE else 0
@@ -330,7 +335,7 @@ def _parsed(body: Mapping[str, Any]) -> tuple[DrillFault, int, str, bool]:
     return DrillFault(fault), frozen, node or "", bool(dry_run)
 
 
-def _by_job(findings: Iterable[Finding]) -> list[DrillFindingShape]:
+def _group_by_job(findings: Iterable[Finding]) -> list[DrillFindingShape]:
     by_job = defaultdict[str, list[Finding]](list)
     for finding in findings:
         by_job[finding.job].append(finding)
@@ -340,6 +345,6 @@ def _by_job(findings: Iterable[Finding]) -> list[DrillFindingShape]:
     ]
 
 
-def _seconds(ns: int) -> float:
-    """Round a span. One between the clocks of two servers may be below zero."""
+def _to_seconds(ns: DurationNs) -> float:
+    """Round a duration. It may be negative if it was measured with the clocks of two servers, and then counts as 0."""
     return round(max(ns, 0) / SECOND, 3)

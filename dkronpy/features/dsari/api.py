@@ -1,4 +1,4 @@
-"""/v1/sources: this server's job directory and its state."""
+"""/v1/sources: the state of this server's job directory, whose files define jobs that the server keeps in sync."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ class SourceShape(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class SourceRoutes(Resource, tag="jobs"):
     _sources: Callable[[], Sequence[SourceReport]]
 
     @route("GET /v1/sources", Need.VIEW_ALL)
     async def sources(self, request: web.Request) -> list[SourceShape]:
         """This server's job directory and its state. Returns a list with the directory, or an empty list."""
-        return [_shape(report) for report in self._sources()]
+        return [_describe_source(report) for report in self._sources()]
 
 
-def _shape(report: SourceReport) -> SourceShape:
+def _describe_source(report: SourceReport) -> SourceShape:
     return SourceShape(
         directory=report.directory,
         state=report.state,

@@ -1,4 +1,5 @@
-"""/v1/standby: a second cluster that copies the jobs of the first, and takes over."""
+"""/v1/standby: the routes of a standby pair, in which a second cluster copies the jobs of the first and can take
+over."""
 
 from __future__ import annotations
 
@@ -15,7 +16,7 @@ from dkronpy.api.base.describe import MediaTypes
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import read_body
-from dkronpy.api.base.responses import Problem, answer, invalid
+from dkronpy.api.base.responses import Problem, answer, invalid, retry_later
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Need
@@ -24,7 +25,6 @@ from dkronpy.features.standby.model import Inquiry, Pairing, Promotion
 from dkronpy.features.standby.store import Pairings, bulletin, pairing_of
 
 WAIT: Final = 25.0
-"""Seconds that a request waits for a switch."""
 
 _UNPAIRED: Final = Pairing("")
 _SyncBody = Annotated[bytes, InBody({"type": "object"}, read_body, required=True)]
@@ -40,7 +40,8 @@ class StandbyShape(msgspec.Struct, frozen=True):
     other: list[str]
     """The setting `standby-of`."""
     after: str
-    """The silence after which a standby takes over; empty if it only does so on command."""
+    """How long the other cluster must be unreachable before a standby takes over; empty if it only does so on
+    command."""
     copied_at: Timestamp | None
     """When a standby made its newest complete copy."""
     switching: bool
@@ -51,12 +52,12 @@ class StandbyShape(msgspec.Struct, frozen=True):
     """What would go wrong after a takeover. Empty for callers who don't see all jobs."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class StandbyRoutes(ContextResource, tag="cluster"):
     _pairings: Pairings
 
     @property
-    def _mine(self) -> Pairing:
+    def _own_pairing(self) -> Pairing:
         pairing = pairing_of(self._mirror)
         return _UNPAIRED if pairing is None else pairing.value
 
@@ -66,17 +67,17 @@ class StandbyRoutes(ContextResource, tag="cluster"):
 
         A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start
         runs."""
-        mine, settings = self._mine, self._settings()
+        pairing, settings = self._own_pairing, self._settings()
         shape = StandbyShape(
-            standby=mine.standby,
-            since=time_or_null(mine.since),
-            by=mine.by,
+            standby=pairing.standby,
+            since=time_or_null(pairing.since),
+            by=pairing.by,
             other=list(settings.standby_of),
             after=format_duration(settings.standby_after) if settings.standby_after else "",
-            copied_at=time_or_null(mine.copied if mine.standby else 0),
-            switching=not _is_settled(mine),
-            trouble=mine.trouble,
-            missing=list(mine.missing) if self._context.visibility(request).unlimited else [],
+            copied_at=time_or_null(pairing.copied if pairing.standby else 0),
+            switching=not _is_settled(pairing),
+            trouble=pairing.trouble,
+            missing=list(pairing.missing) if self._context.visibility(request).unlimited else [],
         )
         return shape
 
@@ -87,11 +88,11 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         force: Take over even if the other cluster answers but can't be stopped.
         200: This cluster schedules, or is still `switching`."""
         await self._pairings.ask(Promotion(by(request), force))
-        await self._settled()
-        if (mine := self._mine).standby and _is_settled(mine):
+        await self._wait_until_settled()
+        if (pairing := self._own_pairing).standby and _is_settled(pairing):
             raise Problem(
                 409,
-                f"the other cluster may be running the jobs, and can't be stopped: {mine.trouble}. To take over "
+                f"the other cluster may be running the jobs, and can't be stopped: {pairing.trouble}. To take over "
                 "anyway: dkron standby promote --force (?force=true)",
             )
         return await self.standby(request)
@@ -102,7 +103,7 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         if not self._settings().standby_of:
             raise Problem(409, "there is no cluster to follow: start every server with --standby-of URL")
         await self._pairings.follow(by=by(request))
-        await self._settled()
+        await self._wait_until_settled()
         return await self.standby(request)
 
     @route("POST /v1/standby/exchange", Need.ADMIN, errors=[503, 507])
@@ -110,18 +111,19 @@ class StandbyRoutes(ContextResource, tag="cluster"):
         """Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes
         over. Returns the role of this cluster, and its records. Secrets are encrypted."""
         try:
-            inquiry = msgspec.json.decode(body, type=Inquiry)
+            sync_request = msgspec.json.decode(body, type=Inquiry)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise invalid(("", f"only the leader of another cluster sends this request: {error}")) from None
         mirror = self._mirror
         if mirror.fault is not None or self._cluster.leader() is None:
-            raise Problem(503, mirror.fault or "no server leads", headers={"Retry-After": "1"})
+            raise retry_later(mirror.fault or "no server leads")
         if pairing_of(mirror) is None and self._settings().standby_of:
-            raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
-        await self._pairings.meet(inquiry.stance)
-        return answer(request, bulletin(mirror, self._mine, inquiry, self._now()))
+            raise retry_later("its leader has yet to find out whether it stands by")
+        # If the other cluster has taken over, this one has to stand by before it responds.
+        await self._pairings.meet(sync_request.stance)
+        return answer(request, bulletin(mirror, self._own_pairing, sync_request, self._now()))
 
-    async def _settled(self) -> None:
+    async def _wait_until_settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(WAIT):

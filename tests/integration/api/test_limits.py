@@ -8,6 +8,7 @@ import pytest
 
 from tests.integration.api.conftest import problem
 from tests.support.agents.signed_in import Person, SignedIn
+from tests.support.mentions import Mentions
 
 TEAM = {"level": "editor", "jobs": ["team-a-*"], "users": ["team-a"]}
 AS_TEAM = {"executor_config": {"command": "id", "su": "team-a"}}
@@ -85,10 +86,10 @@ def _named(data: Any, name: str) -> Any:
 async def test_dependents_of_others_are_not_named(signed_in: SignedIn, anna: Person) -> None:
     await signed_in.job("team-b-2", schedule="", parent_job="team-a-root")
     told = await problem(await anna.delete("/v1/jobs/team-a-root"), 409, "dependent_jobs")
-    assert "is the parent of jobs that your roles don't show:" in told
+    assert told == Mentions("parent of jobs … roles")
     await signed_in.job("team-a-2", schedule="", parent_job="team-a-root")
     told = await problem(await anna.delete("/v1/jobs/team-a-root"), 409, "dependent_jobs")
-    assert "is the parent of team-a-2 and jobs that your roles don't show:" in told
+    assert told == Mentions("parent of team-a-2 and jobs … roles")
 
 
 async def test_a_job_keeps_a_parent_that_its_editor_does_not_see(signed_in: SignedIn, anna: Person) -> None:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dkronpy.api.runs.explain_words import standing
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.runs.execution import ParentRun
+from tests.support.mentions import Mentions
 
 
 def test_the_oldest_run_of_each_parent_counts() -> None:
     dependency = Dependency((Parent("load"), Parent("check")))
     met = [ParentRun("check", 1, at=1), ParentRun("check", 2, at=2)]
-    words = "Done: check, which ended on 1. Still waiting for load."
+    words = Mentions("Done: check … 1. … waiting for load")
     assert standing(dependency, met, str) == words

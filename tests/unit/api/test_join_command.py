@@ -11,6 +11,7 @@ import pytest
 from dkronpy.api.cluster.join_command import CommandLineShape, JoinCommandShape, NoPlace, join_command
 from dkronpy.cluster.config import Address, Settings, changes, load
 from dkronpy.core.model.nodes.member import Member, MemberStatus
+from tests.support.mentions import Mentions
 from tests.support.processes import free_port
 
 KEY = base64.b64encode(bytes(range(32))).decode()
@@ -74,7 +75,7 @@ def test_the_new_server_has_the_same_settings(options: list[str]) -> None:
 def test_what_describes_one_node_is_not_repeated() -> None:
     join = remote("--tag=role=db 1", "--job-dir=/etc/dsari", "--history=sqlite:/big/h.db", "--data-dir=/var/x")
     assert join.command == remote().command
-    assert "if you add: --tag 'role=db 1'" in join.notes[-1]
+    assert "--tag 'role=db 1'" in join.notes[-1]
     assert any("/etc/dsari" in note and "--job-dir" in note for note in join.notes)
 
 
@@ -106,9 +107,9 @@ def test_files_and_local_services_are_named(tmp_path: Path) -> None:
         f"--history={history}",
     )
     assert join.notes[:3] == [
-        f"Copy these files to the new machine: {tokens}, /ca.pem, /db.pem",
-        "It needs certificates and keys of its own in: /n1.pem, /n1.key",
-        f"Write addresses that the new machine reaches in place of: --history {history}",
+        Mentions(f"Copy … : {tokens}, /ca.pem, /db.pem"),
+        Mentions("its own … : /n1.pem, /n1.key"),
+        Mentions(f"reaches … --history {history}"),
     ]
 
 

@@ -12,7 +12,6 @@ import pytest
 from aiohttp import web
 from openapi_spec_validator import validate
 
-from dkronpy.api.base.access import need_of
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Need
@@ -74,7 +73,7 @@ async def test_every_route_is_documented_and_every_documented_route_exists(
 async def test_every_operation_names_what_it_needs(spec: dict[str, Any], tmp_path: Path) -> None:
     async with api_node(tmp_path) as node:
         declared = {
-            (route.method.lower(), route.resource.canonical): need_of(route.handler)
+            (route.method.lower(), route.resource.canonical): route.handler.permission
             for route in node.app.router.routes()
             if isinstance(route, web.ResourceRoute) and route.resource is not None
         }

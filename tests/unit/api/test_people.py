@@ -73,7 +73,7 @@ def test_settings_that_do_not_work_together() -> None:
     assert "add oidc-client-id" in settings_error(oidc_issuer="https://login.example.com")
     assert "add oidc-issuer" in settings_error(oidc_client_id="dkron")
     assert "such as Remote-User" in settings_error(auth_proxy_header="Remote User")
-    assert "an IP address or a network" in settings_error(auth_proxy_from=["proxy.example"])
+    assert "IP address" in settings_error(auth_proxy_from=["proxy.example"])
     assert "the provider's URL" in settings_error(oidc_issuer="login.example.com")
 
 

@@ -11,14 +11,14 @@ from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 
 from dkronpy.api.base.parameters import Deferred, PathText
-from dkronpy.api.base.query import Named, QueryBoolean, QueryEntries, QueryFlag, QueryTime, integer
+from dkronpy.api.base.query import Alias, QueryBoolean, QueryEntries, QueryFlag, QueryTime, integer
 from dkronpy.api.base.responses import Problem
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Need
 
 
 class Filters(msgspec.Struct):
-    start: Annotated[QueryTime, Named("from")]
+    start: Annotated[QueryTime, Alias("from")]
     tags: QueryEntries
     force: QueryFlag
 

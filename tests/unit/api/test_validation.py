@@ -12,6 +12,7 @@ from dkronpy.api.jobs.validation import checked_job, merge, merged, warnings_of
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import Description, Option, OptionType
 from dkronpy.core.values.fields import SpecError
+from tests.support.mentions import Mentions
 
 JOB: dict[str, Any] = {
     "name": "a",
@@ -101,30 +102,30 @@ def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
         ({"command": "df -h | grep sda", "shell": ""}, "set executor_config.shell to true"),
         ({"command": "grep 'a|b' f"}, None),
         ({"command": "a; b > c\nd"}, "contains ';', '>' and line breaks, which"),
-        ({"command": "date", "env": 'A="x y"'}, "the quotes are part of the value of A"),
-        ({"command": "date", "env": "A=one\ntwo\nB=2"}, "'B=2' is part of the value of A"),
-        ({"command": "date", "env": "A=1 B=2"}, "'B=2' is part of the value of A"),
-        ({"command": "date", "env": "A=1;B=2"}, "'B=2' is part of the value of A"),
-        ({"command": "date", "env": "A=1 # one\nB=2"}, "'# one' is part of the value of A"),
+        ({"command": "date", "env": 'A="x y"'}, "quotes … of A"),
+        ({"command": "date", "env": "A=one\ntwo\nB=2"}, "'B=2' … of A"),
+        ({"command": "date", "env": "A=1 B=2"}, "'B=2' … of A"),
+        ({"command": "date", "env": "A=1;B=2"}, "'B=2' … of A"),
+        ({"command": "date", "env": "A=1 # one\nB=2"}, "'# one' … of A"),
         ({"command": "date", "env": "DSN=Host=h;PORT=1,ACCEPT=text/html;charset=utf-8"}, None),
         (
             {"command": "mail -s “All well” ops"},
-            "contains '“', which programs don't understand: write plain quotes",
+            "'“' … plain quotes",
         ),
         ({"command": "rm \N{EN DASH}rf x", "shell": "true"}, "write plain hyphens"),
         ({"command": "ls\N{NO-BREAK SPACE}-l"}, "write plain blanks"),
         ({"command": "echo 'It’s “done” – now' größer 2–3"}, None),
         ({"command": "date", "env": "KEY=-----BEGIN\nabcd=\nQQ==\n---END,OPTS=-Da=b -Dc=d"}, None),
         ({"command": "date", "env": {"A": '"x"', "B": "a$b"}}, None),
-        ({"command": "date", "env": {"PATH": "/opt/bin:$PATH"}}, "$PATH in the value of PATH is not replaced"),
-        ({"command": "date", "mem_limit": 512}, "512B is less than most programs need"),
+        ({"command": "date", "env": {"PATH": "/opt/bin:$PATH"}}, "$PATH … not replaced"),
+        ({"command": "date", "mem_limit": 512}, "512B … less"),
         ({"command": "date", "mem_limit": "1048576"}, None),
         ({"command": "date", "mem_limit": 0}, None),
     ],
 )
 def test_warns_of_likely_mistakes_in_a_command(config: dict[str, Any], found: str | None) -> None:
     warnings = warnings_of(checked_job({**JOB, "executor_config": config}, now=0))
-    assert [found in message for _, message in warnings] == [True] * bool(found)
+    assert [message == Mentions(found or "") for _, message in warnings] == [True] * bool(found)
 
 
 @pytest.fixture

@@ -1,1 +1,1 @@
-"""Signs people in: at an OpenID Connect provider, or at a proxy that has done so."""
+"""Signs users in, through an OpenID Connect provider or an authenticating proxy."""

@@ -1,4 +1,4 @@
-"""The people who have signed in, and their cookies."""
+"""Identifies a signed-in user from a session cookie or from the headers of an authenticating proxy."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from aiohttp import web
 
 from dkronpy.api.base.client_address import address_of, comes_from
-from dkronpy.api.base.responses import Problem
+from dkronpy.api.base.responses import unauthorized
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import fits
 from dkronpy.storage.catalog.writers.accounts import WebSessions
@@ -29,8 +29,8 @@ def base_url(request: web.Request, settings: Settings) -> str:
 
 
 def set_cookie(response: web.Response, base: str, name: str, value: str, seconds: int) -> None:
-    """Let the browser send a cookie to the API, and only there. Scripts can't read it, and pages of other sites can't
-    send it with a request that changes something."""
+    """Set a cookie that the browser only sends to the API. Scripts can't read it, and pages of other sites can't send
+    it with a request that changes something."""
     response.set_cookie(
         name,
         value,
@@ -50,13 +50,13 @@ def drop_cookie(response: web.Response, base: str, name: str) -> None:
 
 COOKIE: Final = "dkron_session"
 PERSON: Final = "user:"
-"""With this prefix, a person's name can stand for a group that has only this member."""
+"""With this prefix, a user's name stands for a group that has only this user."""
 MAX_NAME: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """`session` is the id of their session; empty if a proxy has signed them in."""
+    """A signed-in user. `session` is the id of their session, or empty if a proxy has signed them in."""
 
     name: str
     groups: tuple[str, ...]
@@ -64,20 +64,20 @@ class Person:
 
     @property
     def all_groups(self) -> tuple[str, ...]:
-        """Their groups, and the one that stands for them alone."""
+        """The user's groups, including `user:NAME`. A provider's group with that prefix could pose as another user."""
         return *(group for group in self.groups if not group.startswith(PERSON)), PERSON + self.name
 
 
 def is_in(group: str, patterns: Sequence[str]) -> bool:
-    """Whether a group fits one of the patterns. One that stands for a person only fits `*` and those that begin with
-    `user:`, because people may choose a name that looks like a group."""
+    """Return whether a group matches one of the patterns. `user:NAME` only matches `*` and patterns that begin with
+    `user:`, because users may choose a name that looks like a group."""
     if group.startswith(PERSON):
         patterns = [pattern for pattern in patterns if pattern == "*" or pattern.startswith(PERSON)]
     return fits(group, patterns)
 
 
 def by_cookie(request: web.Request, settings: Settings, sessions: WebSessions) -> Person | None:
-    """Return whose session the request's cookie is; None if it has none, or one that has ended."""
+    """Return the user of the request's session cookie, or None if there is no valid session."""
     cookie = request.cookies.get(COOKIE)
     found = None if cookie is None else sessions.find(cookie)
     if found is None or found[1].issuer != settings.oidc_issuer:
@@ -88,28 +88,28 @@ def by_cookie(request: web.Request, settings: Settings, sessions: WebSessions) -
 
 
 def by_proxy(request: web.Request, settings: Settings) -> Person | None:
-    """Return whom a trusted proxy names; None if the request has no such header. Raises Problem 401 if it has one that
-    does not count."""
+    """Return the user whom a trusted proxy's header names, or None without that header. Raises HttpError 401 if the
+    header is invalid or comes from an untrusted address."""
     if not settings.auth_proxy_header:
         return None
-    names = _values(request, settings.auth_proxy_header)
+    names = _header_values(request, settings.auth_proxy_header)
     if not any(names):
         return None
     if not comes_from(request, settings.auth_proxy_from):
-        raise _unknown(
+        raise unauthorized(
             f"the header {settings.auth_proxy_header} does not count from {request.remote}: if that is the proxy that "
             "signs people in, add it to auth-proxy-from",
         )
-    groups = _values(request, settings.auth_proxy_groups_header)
+    groups = _header_values(request, settings.auth_proxy_groups_header)
     if len(names) > 1 or len(groups) > 1:
-        raise _unknown("the proxy has passed on a header by which somebody else names a person: let it remove that")
+        raise unauthorized("the proxy has passed on a header by which somebody else names a person: let it remove that")
     try:
         return Person(checked_name(names[0]), tuple(split_groups(groups[0])) if groups else ())
     except ValueError as error:
-        raise _unknown(str(error)) from None
+        raise unauthorized(str(error)) from None
 
 
-def _values(request: web.Request, header: str) -> list[str]:
+def _header_values(request: web.Request, header: str) -> list[str]:
     return [*request.headers.getall(header, ())] if header else []
 
 
@@ -119,14 +119,10 @@ def split_groups(text: str) -> list[str]:
 
 
 def checked_name(text: str) -> str:
-    """Return a person's name as it is recorded. Raises ValueError."""
+    """Return a user's name as it is recorded. Raises ValueError."""
     name = text.strip()
     if not name or len(name) > MAX_NAME or not name.isprintable():
         raise ValueError(
             f"the name {name[:MAX_NAME]!r} can't be used: it must have 1 to {MAX_NAME} printable characters"
         )
     return name
-
-
-def _unknown(detail: str) -> Problem:
-    return Problem(401, detail, headers={"WWW-Authenticate": 'Bearer realm="dkron"'})

@@ -1,4 +1,4 @@
-"""Signing in at the identity provider, and out again."""
+"""The routes with which users of the dashboard sign in and out at an OpenID Connect provider."""
 
 from __future__ import annotations
 
@@ -37,15 +37,14 @@ BACK: Final = "/v1/sign-in/callback"
 BROWSED: Final = frozenset({START, BACK})
 """The routes to which links and redirects of other sites may lead."""
 MAX_PAGE: Final = 1000
-"""Characters of the address of a view: browsers keep at most 4 KB in a cookie."""
+"""The address of the dashboard's page is kept in a cookie, and browsers limit cookies to 4 KB."""
 PATIENCE: Final = 600
-"""Seconds that a person has to sign in at the provider."""
-_OF_PAGES: Final = "#/?&=%:,;+@!$'()*~"
-"""Characters that the address of a view may contain as they are."""
-_ATTEMPT: Final = "dkron_sign_in"
-_PRIVATE: Final = {"Cache-Control": "no-store", "Referrer-Policy": "no-referrer"}
-_PAGE_HEADERS: Final = {**_PRIVATE, "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'"}
-_PAGE: Final = """<!doctype html><html lang="en"><meta charset="utf-8"><title>Not signed in</title>
+_SAFE_PAGE_CHARS: Final = "#/?&=%:,;+@!$'()*~"
+"""The characters in the address of a dashboard page that need no escaping."""
+_ATTEMPT_COOKIE: Final = "dkron_sign_in"
+_PRIVATE_HEADERS: Final = {"Cache-Control": "no-store", "Referrer-Policy": "no-referrer"}
+_PAGE_HEADERS: Final = {**_PRIVATE_HEADERS, "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'"}
+_PAGE_TEMPLATE: Final = """<!doctype html><html lang="en"><meta charset="utf-8"><title>Not signed in</title>
 <h1>You are not signed in</h1><p>{reason}</p><p><a href="../../ui/">Back to the dashboard</a></p></html>
 """
 _Redirect = Annotated[web.Response, MediaTypes({})]
@@ -95,10 +94,10 @@ async def _read_logout_token(request: web.Request) -> str:
 _LOGOUT_FORM: Final = InBody(object_of("logout_token", logout_token=STRING), _read_logout_token, media_type=URLENCODED)
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class SignInRoutes(ContextResource, tag="access"):
     _access_of: Callable[[Person], Access]
-    _known: Provider | None = None
+    _cached_provider: Provider | None = None
 
     @route("GET /v1/sign-in", Need.NOTHING)
     async def sign_in_offer(self, request: web.Request) -> JsonResponse[SignInShape]:
@@ -108,7 +107,7 @@ class SignInRoutes(ContextResource, tag="access"):
         if settings.oidc_issuer:
             url = f"{settings.public_url}{START}" if settings.public_url else START.removeprefix("/v1/")
             provider = ProviderShape(settings.provider_name, url)
-        return answer(request, SignInShape(settings.demands_sign_in, provider), headers=_PRIVATE)
+        return answer(request, SignInShape(settings.demands_sign_in, provider), headers=_PRIVATE_HEADERS)
 
     @route(f"GET {START}", Need.NOTHING, status=302, errors=[404], responses=_ERROR_PAGES, allow_head=False)
     async def start_sign_in(self, request: web.Request, page: QueryText) -> _Redirect:
@@ -120,11 +119,11 @@ class SignInRoutes(ContextResource, tag="access"):
         attempt = Attempt(state, nonce, verifier, page[:MAX_PAGE] if page.startswith("#") else "")
         base = base_url(request, settings)
         try:
-            url = await self._provider(settings).sign_in_url(attempt, base + BACK)
+            url = await self._get_provider(settings).sign_in_url(attempt, base + BACK)
         except ProviderError as error:
-            return _page(error)
-        response = web.Response(status=302, headers={**_PRIVATE, "Location": url})
-        set_cookie(response, base, _ATTEMPT, urlsafe_b64encode(msgspec.json.encode(attempt)).decode(), PATIENCE)
+            return _error_page(error)
+        response = web.Response(status=302, headers={**_PRIVATE_HEADERS, "Location": url})
+        set_cookie(response, base, _ATTEMPT_COOKIE, urlsafe_b64encode(msgspec.json.encode(attempt)).decode(), PATIENCE)
         return response
 
     @route(f"GET {BACK}", Need.NOTHING, status=302, errors=[404, 503, 507], responses=_ERROR_PAGES, allow_head=False)
@@ -135,28 +134,29 @@ class SignInRoutes(ContextResource, tag="access"):
         settings = self._settings()
         base = base_url(request, settings)
         try:
-            attempt = _attempt(request, state)
+            attempt = _read_attempt(request, state)
             if "error" in request.query:
-                said = ": ".join(filter(None, (request.query.get(key) for key in ("error", "error_description"))))
-                raise ProviderError(f"The identity provider has not signed you in: {said[:300]}")
-            provider = self._provider(settings)
-            statement = await provider.statement(code, attempt, base + BACK)
-            session = self._session(settings, statement, address_of(request, settings))
+                reason = ": ".join(filter(None, (request.query.get(key) for key in ("error", "error_description"))))
+                raise ProviderError(f"The identity provider has not signed you in: {reason[:300]}")
+            provider = self._get_provider(settings)
+            identity = await provider.statement(code, attempt, base + BACK)
+            session = self._create_session(settings, identity, address_of(request, settings))
         except ProviderError as error:
-            return _page(error)
-        await self._catalog.people.signed_in(session, statement.refresh_token)
+            return _error_page(error)
+        await self._catalog.people.signed_in(session, identity.refresh_token)
         access = self._access_of(Person(session.name, session.groups))
         cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
         response = web.Response(
-            status=302, headers={**_PRIVATE, "Location": f"../../ui/{quote(attempt.page, safe=_OF_PAGES)}"}
+            status=302,
+            headers={**_PRIVATE_HEADERS, "Location": f"../../ui/{quote(attempt.page, safe=_SAFE_PAGE_CHARS)}"},
         )
-        drop_cookie(response, base, _ATTEMPT)
+        drop_cookie(response, base, _ATTEMPT_COOKIE)
         set_cookie(response, base, COOKIE, cookie, settings.session_lifetime // SECOND)
         return response
 
-    def _session(self, settings: Settings, statement: Statement, address: str) -> WebSession:
-        """Return the session of whom the provider names. Raises ProviderError."""
-        claims, now = dict(statement.claims), self._now()
+    def _create_session(self, settings: Settings, identity: Statement, address: str) -> WebSession:
+        """Return a new session for the user whom the provider has identified. Raises ProviderError."""
+        claims, now = dict(identity.claims), self._now()
         if claims.get("email_verified") is False:  # anybody could claim that address
             claims.pop("email", None)
         name = next((value for claim in settings.name_claims if isinstance(value := claims.get(claim), str)), "")
@@ -178,7 +178,7 @@ class SignInRoutes(ContextResource, tag="access"):
             issuer=settings.oidc_issuer,
             subject=claims["sub"],
             provider_session=str(claims.get("sid", "")),
-            id_token=statement.id_token,
+            id_token=identity.id_token,
             used=now,
             used_from=address,
         )
@@ -194,11 +194,11 @@ class SignInRoutes(ContextResource, tag="access"):
         if session is None:
             raise Problem(409, "this request has no session to end: it has a token, or a proxy signs you in")
         try:
-            url = await self._provider(settings).sign_out_url(session.id_token, f"{base}/ui/")
+            url = await self._get_provider(settings).sign_out_url(session.id_token, f"{base}/ui/")
         except ProviderError as error:
             log.warning("somebody has signed out here, but maybe not at the identity provider: %s", error)
             url = None
-        response = answer(request, SignedOutShape(url), headers=_PRIVATE)
+        response = answer(request, SignedOutShape(url), headers=_PRIVATE_HEADERS)
         drop_cookie(response, base, COOKIE)
         return response
 
@@ -210,27 +210,27 @@ class SignInRoutes(ContextResource, tag="access"):
         Logout). Returns how many sessions there were."""
         settings = self._settings()
         try:
-            who, session = await self._provider(settings).signed_out(token)
+            subject, session = await self._get_provider(settings).signed_out(token)
         except ProviderError as error:
             raise Problem(400, str(error)) from None
         count = await self._catalog.sessions.end_at_provider(
-            settings.oidc_issuer, who, session, by=settings.provider_name
+            settings.oidc_issuer, subject, session, by=settings.provider_name
         )
-        return answer(request, EndedSessionsShape(count), headers=_PRIVATE)
+        return answer(request, EndedSessionsShape(count), headers=_PRIVATE_HEADERS)
 
-    def _provider(self, settings: Settings) -> Provider:
-        """Return the provider of these settings. Raises Problem 404."""
+    def _get_provider(self, settings: Settings) -> Provider:
+        """Return the provider of these settings. Raises HttpError 404."""
         if not settings.oidc_issuer:
             raise Problem(404, "this server has no identity provider: set oidc-issuer, or use a token")
-        if self._known is None or self._known.settings is not settings:
-            self._known = Provider(settings, self._now)
-        return self._known
+        if self._cached_provider is None or self._cached_provider.settings is not settings:
+            self._cached_provider = Provider(settings, self._now)
+        return self._cached_provider
 
 
-def _attempt(request: web.Request, state: str) -> Attempt:
+def _read_attempt(request: web.Request, state: str) -> Attempt:
     """Return the sign-in that this browser has begun. Raises ProviderError."""
     try:
-        attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT, "")), type=Attempt)
+        attempt = msgspec.json.decode(urlsafe_b64decode(request.cookies.get(_ATTEMPT_COOKIE, "")), type=Attempt)
     except (ValueError, msgspec.DecodeError):
         attempt = None
     if attempt is None or not hmac.compare_digest(attempt.state.encode(), state.encode()):
@@ -238,10 +238,10 @@ def _attempt(request: web.Request, state: str) -> Attempt:
     return attempt
 
 
-def _page(error: ProviderError) -> web.Response:
+def _error_page(error: ProviderError) -> web.Response:
     """Return a page that says why somebody is not signed in."""
     log.warning("somebody could not sign in: %s", error)
     status = 502 if isinstance(error, ProviderDown) else 400
     text = str(error)
-    page = _PAGE.format(reason=escape(text[:1].upper() + text[1:]))
+    page = _PAGE_TEMPLATE.format(reason=escape(text[:1].upper() + text[1:]))
     return web.Response(text=page, status=status, content_type="text/html", headers=_PAGE_HEADERS)

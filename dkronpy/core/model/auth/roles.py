@@ -1,4 +1,4 @@
-"""Roles: who may do what, and within which limits."""
+"""Defines roles and permissions, and checks jobs against the limits of a role. The API uses them for every request."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from dkronpy.core.values.fields import CHOICE, MAX_ENTRIES, Key, List, Name, Tex
 
 
 class Need(StrEnum):
-    """What a request needs. Those up to `edit` are about one job if the request names one, or else about at least
-    one."""
+    """The permission that a request needs. `view`, `output`, `run` and `edit` apply to the job that the request names,
+    or else to at least one job."""
 
     NOTHING = "nothing"
     """No sign-in."""
@@ -37,7 +37,7 @@ class Need(StrEnum):
     OUTPUT = "output"
     """See the output of runs."""
     RUN = "run"
-    """Run and end."""
+    """Start runs and kill executions."""
     EDIT = "edit"
     VIEW_ALL = "view-all"
     """See all jobs."""
@@ -47,10 +47,9 @@ class Need(StrEnum):
 
 
 OF_JOB: Final = (Need.VIEW, Need.OUTPUT, Need.RUN, Need.EDIT)
-"""What somebody may do with one job."""
 OF_ALL: Final = (Need.VIEW_ALL, Need.EDIT_ALL, Need.ADMIN)
-"""What only a role for all jobs can allow."""
-_OF_ANYBODY: Final = frozenset({Need.NOTHING, Need.SIGN_IN})
+"""The permissions that only a role for all jobs can grant."""
+_UNRESTRICTED: Final = frozenset({Need.NOTHING, Need.SIGN_IN})
 
 
 class Level(StrEnum):
@@ -67,7 +66,7 @@ class Level(StrEnum):
 
 
 _LEVELS: Final = tuple(Level)
-_LEAST: Final = {
+_MIN_LEVELS: Final = {
     Need.VIEW: Level.VIEWER,
     Need.OUTPUT: Level.VIEWER,
     Need.RUN: Level.RUNNER,
@@ -120,7 +119,7 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def claims(self) -> list[str]:
-        """The patterns of the names that belong to the role's team. One that fits every name claims none."""
+        """The patterns of the names that belong to the role's team. A pattern that matches every name is left out."""
         return [pattern for pattern in self.jobs if pattern.strip("*")]
 
     def covers(self, name: str, job: Job | None) -> bool:
@@ -135,17 +134,17 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
             and all(fits(job.metadata.get(key, ""), (value,)) for key, value in self.metadata.items())
         )
 
-    def grants(self, need: Need) -> bool:
-        """Whether the role allows this for the jobs that it covers."""
-        if need in OF_ALL and not self.for_all:
+    def grants(self, permission: Need) -> bool:
+        """Whether the role grants the permission for the jobs that it covers."""
+        if permission in OF_ALL and not self.for_all:
             return False
-        if need is Need.OUTPUT and not self._shows_output:
+        if permission is Need.OUTPUT and not self._shows_output:
             return False
-        if need in (Need.EDIT_ALL, Need.ADMIN) and self._limits_jobs:
+        if permission in (Need.EDIT_ALL, Need.ADMIN) and self._limits_jobs:
             return False
-        if need is Need.ADMIN and self.output is False:
+        if permission is Need.ADMIN and self.output is False:
             return False
-        least = _LEAST.get(need)
+        least = _MIN_LEVELS.get(permission)
         return least is None or _LEVELS.index(self.level) >= _LEVELS.index(least)
 
     @property
@@ -159,11 +158,11 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
 def fits(text: str, patterns: Iterable[str]) -> bool:
     """Whether one of the patterns describes the whole text. Only `*` and `?` have a meaning in them."""
-    return _matcher(tuple(patterns))(text) is not None
+    return _compile_patterns(tuple(patterns))(text) is not None
 
 
 @lru_cache(maxsize=4096)
-def _matcher(patterns: tuple[str, ...]) -> Callable[[str], re.Match[str] | None]:
+def _compile_patterns(patterns: tuple[str, ...]) -> Callable[[str], re.Match[str] | None]:
     return re.compile("|".join(translate(pattern.replace("[", "[[]")) for pattern in patterns) or "(?!)").match
 
 
@@ -172,37 +171,40 @@ class Access:
     """The roles of somebody who is signed in. Compared by identity, so that results can be cached."""
 
     roles: tuple[Role, ...]
-    _granting: Mapping[Need, tuple[Role, ...]] = field(init=False, repr=False)
-    """The roles that allow something for the jobs that they cover."""
-    _everywhere: frozenset[Need] = field(init=False, repr=False)
-    """What roles for all jobs allow. Most callers have one, and each request asks several times."""
+    _granting_roles: Mapping[Need, tuple[Role, ...]] = field(init=False, repr=False)
+    """For each permission, the roles that grant it for the jobs that they cover."""
+    _granted_for_all: frozenset[Need] = field(init=False, repr=False)
+    """The permissions that hold for every job. This is a fast path, because each request asks several times."""
 
     def __post_init__(self) -> None:
-        granting = {need: tuple(role for role in self.roles if role.grants(need)) for need in Need}
-        everywhere = frozenset(need for need, roles in granting.items() if any(role.for_all for role in roles))
-        object.__setattr__(self, "_granting", granting)
-        object.__setattr__(self, "_everywhere", everywhere)
+        granting = {permission: tuple(role for role in self.roles if role.grants(permission)) for permission in Need}
+        everywhere = frozenset(
+            permission for permission, roles in granting.items() if any(role.for_all for role in roles)
+        )
+        object.__setattr__(self, "_granting_roles", granting)
+        object.__setattr__(self, "_granted_for_all", everywhere)
 
-    def allows(self, need: Need, name: str = "", job: Job | None = None) -> bool:
-        """Whether a role allows this with the job of that name (`job` is its definition, if it exists), or without a
-        name, with any job."""
-        if need in self._everywhere or need in _OF_ANYBODY:
+    def allows(self, permission: Need, name: str = "", job: Job | None = None) -> bool:
+        """Whether a role grants the permission for the job of that name, or without a name for any job. `job` is the
+        job's definition, if it exists."""
+        if permission in self._granted_for_all or permission in _UNRESTRICTED:
             return True
-        for role in self._granting[need]:  # noqa: SIM110 - faster than a generator
+        for role in self._granting_roles[permission]:  # noqa: SIM110 - faster than a generator
             if not name or role.covers(name, job):
                 return True
         return False
 
-    def allows_all(self, need: Need) -> bool:
-        """Whether a role allows this with every job."""
-        return need in self._everywhere
+    def allows_all(self, permission: Need) -> bool:
+        """Whether a role grants the permission for every job."""
+        return permission in self._granted_for_all
 
 
 BUILT_IN: Final = {level.value: Role(level.value, level) for level in Level}
 """The roles that always exist. They cover all jobs."""
 EVERYTHING: Final = Access((BUILT_IN[Level.ADMIN],))
 READING: Final = Access((Role("viewer", Level.VIEWER, output=True),))
-"""What a token of scope `read` allows."""
+ACCESS_BY_SCOPE: Final = {"read": READING, "write": EVERYTHING}
+"""The access of the tokens in the token file, which have a scope instead of roles."""
 
 
 # ---- Limits on the jobs that an editor may write: a job runs commands, which must not do more than its author may.
@@ -212,11 +214,11 @@ Refusal = tuple[str, str]
 
 
 def refusals(access: Access, old: Job | None, new: Job) -> Sequence[Refusal]:
-    """Return why somebody may not write a job; nothing if one of their roles covers the job as it is and as it will be,
+    """Return why a caller may not write a job. The list is empty if one of their roles covers both versions of the job
     and allows what it does. `old` is None for a new job."""
     if access.allows_all(Need.EDIT_ALL):  # by a role without any limits
         return []
-    by_role = [_refusals(role, old, new) for role in access.roles if role.grants(Need.EDIT)]
+    by_role = [_role_refusals(role, old, new) for role in access.roles if role.grants(Need.EDIT)]
     return min(by_role, key=len, default=[("", "your roles don't allow you to write jobs")])
 
 
@@ -224,47 +226,48 @@ def env_refusals(access: Access, job: Job, env: Mapping[str, str]) -> Sequence[R
     """Return the variables that somebody may not give to a run of the job. A variable such as LD_PRELOAD runs any code,
     so only those who may write the job can set more than its parameters."""
     more = {name: value for name, value in env.items() if name not in {parameter.name for parameter in job.parameters}}
+    # A schedule entry can carry variables, so this asks whether the caller could write them into the job.
     if not more or not refusals(access, job, replace(job, schedules=(ScheduleEntry("@manually", env=more),))):
         return []
     message = "is not a parameter of the job: only those who may write this job can set other variables"
     return [(f"env.{name}", message) for name in more]
 
 
-def _refusals(role: Role, old: Job | None, new: Job) -> list[Refusal]:
-    outside = [*_outside(role, new)]
+def _role_refusals(role: Role, old: Job | None, new: Job) -> list[Refusal]:
+    outside = [*_coverage_refusals(role, new)]
     if not outside and old is not None and not role.covers(old.name, old):
         outside = [("name", f"is taken by a job that role {role.name!r} does not cover: choose another one")]
-    return outside or [*_beyond(role, new)]
+    return outside or [*_limit_refusals(role, new)]
 
 
-def _outside(role: Role, job: Job) -> Iterator[Refusal]:
+def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the fields by which a role does not cover a job."""
     if role.covers(job.name, job):
         return
     if role.jobs and not fits(job.name, role.jobs):
-        yield "name", _allowed(role, role.jobs)
+        yield "name", _describe_allowed(role, role.jobs)
     if role.owners and not fits(job.owner, role.owners):
-        yield "owner", _allowed(role, role.owners)
+        yield "owner", _describe_allowed(role, role.owners)
     for key, pattern in role.metadata.items():
         if not fits(job.metadata.get(key, ""), (pattern,)):
-            yield f"metadata.{key}", _allowed(role, (pattern,))
+            yield f"metadata.{key}", _describe_allowed(role, (pattern,))
 
 
-def _beyond(role: Role, job: Job) -> Iterator[Refusal]:
+def _limit_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does that a role does not allow."""
     if role.executors and not fits(job.executor, role.executors):
-        yield "executor", _allowed(role, role.executors)
+        yield "executor", _describe_allowed(role, role.executors)
     for key, pattern in role.tags.items():
         tag = job.tags.get(key, "")
         if not (fits(tag, (pattern,)) or fits(value_of(tag), (pattern,))):
-            yield f"tags.{key}", _allowed(role, (pattern,))
+            yield f"tags.{key}", _describe_allowed(role, (pattern,))
     if role.users and "*" not in role.users:
-        yield from _as_other_user(role, job)
+        yield from _user_refusals(role, job)
     if role.executors or role.tags or role.users:
-        yield from _on_servers(role, job)
+        yield from _processor_refusals(role, job)
 
 
-def _as_other_user(role: Role, job: Job) -> Iterator[Refusal]:
+def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does as a user that the role does not allow, such as the agent's own, which is often root."""
     if job.external:
         return
@@ -273,15 +276,15 @@ def _as_other_user(role: Role, job: Job) -> Iterator[Refusal]:
         return
     config, why = executors.parse(job.executor, job.executor_config), f"role {role.name!r} does not allow that"
     if isinstance(config, HttpConfig):
-        yield from _of_request(config, why)
+        yield from _http_refusals(config, why)
         return
     if isinstance(config, HostedConfig):
         if not fits(job.executor, [pattern for pattern in role.executors if pattern != "*"]):
             yield "executor", f"runs as the agent's user: {why}, unless it names {job.executor} in its executors"
         return
-    if not _is_user(config, role.users):
+    if not _is_allowed_user(config, role.users):
         missing = "" if config.user else ": without su, the job runs as the agent's user"
-        yield "executor_config.su", _allowed(role, role.users) + missing
+        yield "executor_config.su", _describe_allowed(role, role.users) + missing
     if config.cwd:
         enter = "write cd into the command instead, and set shell to true"
         yield "executor_config.cwd", f"the agent enters the directory as its own user: {why}; {enter}"
@@ -296,8 +299,8 @@ def _as_other_user(role: Role, job: Job) -> Iterator[Refusal]:
                 yield field, f"the agent enters the directory PWD as its own user: {why}"
 
 
-def _of_request(config: HttpConfig, why: str) -> Iterator[Refusal]:
-    """Yield the options for which the agent reads a file, and the one that would do without the file of authorities."""
+def _http_refusals(config: HttpConfig, why: str) -> Iterator[Refusal]:
+    """Yield the options of an HTTP job that make the agent read a file, or that turn off certificate verification."""
     reads = f"the agent reads the file as its own user: {why}"
     instead = "put the certificate of the server's authority into tlsRootCAs instead"
     if config.certificate:
@@ -310,7 +313,7 @@ def _of_request(config: HttpConfig, why: str) -> Iterator[Refusal]:
         yield "executor_config.tlsNoVerifyPeer", f"lets anybody pose as the server: {why}; {instead}"
 
 
-def _is_user(config: ShellConfig, allowed: Sequence[str]) -> bool:
+def _is_allowed_user(config: ShellConfig, allowed: Sequence[str]) -> bool:
     """Whether a job runs as an allowed user. It may only have another group than the user's own if that is allowed,
     too, as in `team-a:backup`."""
     for pattern in allowed:
@@ -320,7 +323,7 @@ def _is_user(config: ShellConfig, allowed: Sequence[str]) -> bool:
     return False
 
 
-def _on_servers(role: Role, job: Job) -> Iterator[Refusal]:
+def _processor_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the processors that write anywhere on a server, as the server's user."""
     if "files" in job.processors:
         yield "processors.files", f"writes files on the servers: role {role.name!r} does not allow that"
@@ -329,5 +332,5 @@ def _on_servers(role: Role, job: Job) -> Iterator[Refusal]:
         yield "processors.syslog.address", message
 
 
-def _allowed(role: Role, patterns: Sequence[str]) -> str:
+def _describe_allowed(role: Role, patterns: Sequence[str]) -> str:
     return f"must be {' or '.join(patterns)}, because role {role.name!r} allows nothing else"

@@ -1,6 +1,6 @@
-"""The page behind the link in a message, on which people take a failure without signing in.
+"""The page behind the link in a notification, on which users acknowledge a job's failure without signing in.
 
-Opening it changes nothing, because mail scanners open links. Its path is a secret, and is never logged."""
+Opening the page changes nothing, because mail scanners open links. Its path is a secret, and is never logged."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from dkronpy.api.base.responses import PROBLEM_JSON, problem
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND, show_span
+from dkronpy.core.values.units import SECOND, TimeNs, show_span
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.model.silence import MAX_PERSON, TAKEN_FOR, TakeSpec
 from dkronpy.features.alerts.store.silences import Silences, trouble_since
@@ -46,18 +46,18 @@ _HEADERS: Final = {
     **PAGE_HEADERS,
     "Content-Security-Policy": f"{PAGE_HEADERS['Content-Security-Policy']}; style-src 'sha256-{_STYLE_HASH}'",
 }
-_PAGE: Final = """<!doctype html><html lang="en"><meta charset="utf-8">
+_PAGE_TEMPLATE: Final = """<!doctype html><html lang="en"><meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1"><meta name="robots" content="noindex">
 <title>{title}</title><style>{style}</style>
 <main><h1>{title}</h1>
 {text}
 {form}</main>
 """
-_FORM: Final = """<form method="post">
+_FORM_TEMPLATE: Final = """<form method="post">
 <label>Your name<input name="name" maxlength="{most}" autocomplete="name"></label>
 <button>{button}</button>
 </form>"""
-_EFFECT: Final = (
+_EFFECT_TEXT: Final = (
     f"Reminders stop. If it is still broken after {show_span(TAKEN_FOR / SECOND)}, everybody hears of it again."
 )
 _NameForm = Annotated[bytes, InBody(object_of(name=STRING), read_body, media_type=URLENCODED)]
@@ -68,7 +68,7 @@ _LINK_ERRORS: Final[dict[int, object]] = {
 }
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class TakePageRoutes(ContextResource, tag="notifications"):
     _silences: Silences
     _active: SilenceCache
@@ -92,46 +92,48 @@ class TakePageRoutes(ContextResource, tag="notifications"):
         try:
             link = self._silences.opened(job, token)
             if request.method != "POST":
-                return self._offer(job)
-            by = f"{_name_in(form) or 'somebody'} (via {link.channel})"
+                return self._render_form(job)
+            by = f"{_parse_name(form) or 'somebody'} (via {link.channel})"
             await self._silences.take(job, TakeSpec(), by=by)
         except LinkNotFound:
             note_refusal(self._auditor, self._mirror, request, 404)
-            return _page("This link does not work", "Check that it is complete.", status=404)
+            return _render_page("This link does not work", "Check that it is complete.", status=404)
         except LinkExpired as error:
-            return _page("Nothing to take", str(error), status=410)
+            return _render_page("Nothing to take", str(error), status=410)
         except (JobError, StoreError) as error:
             log.warning("a failure could not be taken: %s", error, extra={"job": job})
-            return _page(f"You have not taken {job}", "Go back and try again.", status=problem(error).status)
-        return _page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT)
+            return _render_page(f"You have not taken {job}", "Go back and try again.", status=problem(error).status)
+        return _render_page(f"You have taken {job}", f"Your colleagues see that {by} works on it.", _EFFECT_TEXT)
 
-    def _offer(self, job: str) -> web.Response:
+    def _render_form(self, job: str) -> web.Response:
         state, now = state_of(self._mirror, job), self._now()
-        since, taker = trouble_since(state) or now, self._active.get().taker(job)
-        return _page(
+        since, acknowledgement = trouble_since(state) or now, self._active.get().taker(job)
+        return _render_page(
             f"{job} {'keeps failing' if state.flaps else 'is broken'}",
-            f"It began {_ago(since, now)} ago, at {rfc3339(since)[:16].replace('T', ' ')} UTC.",
-            "Nobody has taken it." if taker is None else f"{taker.by} took it {_ago(taker.since, now)} ago.",
-            f"If you take it, your colleagues see that you work on it. {_EFFECT}",
-            button="Take it" if taker is None else "Take it over",
+            f"It began {_format_age(since, now)} ago, at {rfc3339(since)[:16].replace('T', ' ')} UTC.",
+            "Nobody has taken it."
+            if acknowledgement is None
+            else f"{acknowledgement.by} took it {_format_age(acknowledgement.since, now)} ago.",
+            f"If you take it, your colleagues see that you work on it. {_EFFECT_TEXT}",
+            button="Take it" if acknowledgement is None else "Take it over",
         )
 
 
-def _page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> web.Response:
-    page = _PAGE.format(
+def _render_page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> web.Response:
+    page = _PAGE_TEMPLATE.format(
         title=escape(title),
         style=_STYLE,
         text="\n".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs),
-        form=_FORM.format(most=MAX_PERSON, button=button) if button else "",
+        form=_FORM_TEMPLATE.format(most=MAX_PERSON, button=button) if button else "",
     )
     return web.Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
 
 
-def _ago(time: int, now: int) -> str:
+def _format_age(time: TimeNs, now: TimeNs) -> str:
     return show_span(max((now - time) // SECOND, 1))
 
 
-def _name_in(form: bytes) -> str:
+def _parse_name(form: bytes) -> str:
     """Return the name in a form, as one line of printable text."""
     name = parse_qs(form.decode(errors="replace")).get("name", [""])[0]
     return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_PERSON])).strip()

@@ -1,4 +1,4 @@
-"""The routes of channels."""
+"""The routes of channels. A channel is a destination of notifications: mail, a web hook or a chat service."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from dkronpy.core.model.auth.activity import Action, ObjectKind
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.outage import OWNER, Outage, Problem
 from dkronpy.core.options.processors import NOTIFIERS
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.messages.facts import Facts, JobFacts
@@ -44,14 +45,14 @@ from dkronpy.storage.catalog.mirror import Mirror
 
 
 def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings: Settings) -> str:
-    """Return why this server can't send to a channel, and the fix; an empty text if nothing speaks against it."""
+    """Return why this server can't send to a channel, and the fix; an empty text if no problem is known."""
     if (fault := channels.fault(name, record)) is not None:
         return fault
     return courier_of(record.channel.kind).fault(record.channel, settings)
 
 
 def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
-    """Return a message for each channel to which this server can't send, or no other one."""
+    """Return a message for each channel to which this server can't send, or to which only this server can."""
     return channels.unshared() + [
         f"channel {name} can't send: {fault}"
         for name, stored in sorted(mirror.table(CHANNELS).items())
@@ -62,31 +63,33 @@ def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> li
 # ---- Channels that no message ever reaches.
 
 
-async def _unused(channels: Mapping[str, Channel], mirror: Mirror, settings: Settings) -> dict[str, str]:
-    """Return why nothing is reported to a channel, and the fix, for those of the channels to which that applies."""
-    alarmed = set(cluster_recipients(channels, urgent=True))
-    left = {name: channel for name, channel in channels.items() if name not in alarmed}
-    for_owners = lender(mirror.table(CHANNELS), settings)
+async def _find_unused(channels: Mapping[str, Channel], mirror: Mirror, settings: Settings) -> dict[str, str]:
+    """Return the channels that no job, rule, escalation or alarm ever notifies, each with the reason and the fix."""
+    alarm_channels = set(cluster_recipients(channels, urgent=True))
+    candidates = {name: channel for name, channel in channels.items() if name not in alarm_channels}
+    owner_mail_channel = lender(mirror.table(CHANNELS), settings)
 
-    def use(names: Sequence[str]) -> None:
+    def mark_used(names: Sequence[str]) -> None:
         for name in names:
-            left.pop(for_owners if name == OWNER else name, None)
+            candidates.pop(owner_mail_channel if name == OWNER else name, None)
 
     for stored in mirror.table(CHANNELS).values():
         if (escalation := stored.value.channel.escalate) is not None:
-            use(escalation.to)
-    ruled = {name: channel.rules for name, channel in left.items() if channel.rules}
+            mark_used(escalation.to)
+    rules_by_channel = {name: channel.rules for name, channel in candidates.items() if channel.rules}
     async for stored in unhurried([*mirror.jobs.values()]):
-        if not left:
+        if not candidates:
             break
         job = stored.value
-        use(job.notify.channels)
-        if ruled and job.notify.to is None:
-            use([name for name, rules in ruled.items() if name in left and any(selects(rule, job) for rule in rules)])
-    return {name: _why_unused(name, channel) for name, channel in left.items()}
+        mark_used(job.notify.channels)
+        if rules_by_channel and job.notify.to is None:
+            for name in rules_by_channel.keys() & candidates.keys():
+                if any(selects(rule, job) for rule in rules_by_channel[name]):
+                    del candidates[name]
+    return {name: _explain_unused(name, channel) for name, channel in candidates.items()}
 
 
-def _why_unused(name: str, channel: Channel) -> str:
+def _explain_unused(name: str, channel: Channel) -> str:
     if channel.rules:
         return (
             "its rules select no job, or only jobs that name other channels: correct the rules, or name the channel in "
@@ -101,22 +104,20 @@ def _why_unused(name: str, channel: Channel) -> str:
 # ---- /v1/channels: where notifications go. Their secrets can be written, but never read.
 
 PATIENCE: Final = 25
-"""Seconds to wait for a test message. Clients usually wait for 30 s."""
+"""This is shorter than the 30 s for which clients usually wait, so that they get the reason."""
 ChannelDocument = Annotated[JsonObject, named_schema("Channel")]
 ChangedChannelDocument = Annotated[JsonObject, named_schema("ChangedChannel")]
 _ChannelBody = DeferredBody[Annotated[JsonObject, InBody(schema_ref("ChannelFields"))]]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class ChannelRoutes(ContextResource, tag="notifications"):
     _channels: Channels
     _messenger: Messenger
 
     @route("GET /v1/notifiers", Need.SIGN_IN)
     async def notifiers(self, request: web.Request) -> list[NotifierShape]:
-        """The notifiers of packages that channels can use.
-
-        200: The notifiers that this server has, by name."""
+        """The notifiers of packages that this server has and that channels can use, by name."""
         return [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())]
 
     @route("GET /v1/channels", Need.SIGN_IN)
@@ -124,12 +125,12 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         """The channels, by name, without their secrets."""
         sees = self._context.surroundings(request).sees_channel
         records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
-        return await self._shapes(request, records)
+        return await self._describe_all(request, records)
 
     @route("GET /v1/channels/{channel}", Need.SIGN_IN)
     async def channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
         """A channel, without its secrets."""
-        return await self._shape(request, name, self._held(request, name))
+        return await self._describe(request, name, self._require_channel(request, name))
 
     @route("PUT /v1/channels/{channel}", Need.EDIT_ALL, errors=[503, 507])
     async def put_channel(
@@ -148,16 +149,16 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         201: The new channel."""
         if name == OWNER:
             raise responses.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
-        change = await self._channels.put(name, await body(), by=by(request), check=_check, dry_run=dry_run)
-        shown = {**await self._shape(request, name, change.new), "changed_secrets": change.secrets}
+        change = await self._channels.put(name, await body(), by=by(request), check=_validate_channel, dry_run=dry_run)
+        shown = {**await self._describe(request, name, change.new), "changed_secrets": change.secrets}
         return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
 
     @route("DELETE /v1/channels/{channel}", Need.EDIT_ALL, errors=[409, 503, 507])
     async def delete_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
         """Delete a channel that no job and no other channel names. Returns the channel as it was."""
-        record = self._held(request, name)
+        record = self._require_channel(request, name)
         await self._channels.delete(name, by=by(request))
-        return await self._shape(request, name, record)
+        return await self._describe(request, name, record)
 
     @route("POST /v1/channels/{channel}/test", Need.EDIT_ALL)
     async def test_channel(self, request: web.Request, name: RecordName) -> ChannelDocument:
@@ -165,7 +166,7 @@ class ChannelRoutes(ContextResource, tag="notifications"):
 
         200: The message was sent. The answer is the channel.
         502: The message could not be sent. `detail` says why."""
-        record = self._held(request, name)
+        record = self._require_channel(request, name)
         now = self._now()
         self._auditor.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
         try:
@@ -175,22 +176,22 @@ class ChannelRoutes(ContextResource, tag="notifications"):
             raise responses.Problem(502, str(error)) from None
         except TimeoutError:
             raise responses.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
-        return await self._shape(request, name, record)
+        return await self._describe(request, name, record)
 
-    def _held(self, request: web.Request, name: str) -> ChannelRecord:
+    def _require_channel(self, request: web.Request, name: str) -> ChannelRecord:
         stored = self._mirror.table(CHANNELS).get(name)
         if stored is None or not self._context.surroundings(request).sees_channel(name):
             raise responses.Problem(404, f"there is no channel {name[:80]!r}")
         return stored.value
 
-    async def _shape(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
-        return (await self._shapes(request, {name: record}))[0]
+    async def _describe(self, request: web.Request, name: str, record: ChannelRecord) -> dict[str, Any]:
+        return (await self._describe_all(request, {name: record}))[0]
 
-    async def _shapes(self, request: web.Request, records: Mapping[str, ChannelRecord]) -> list[dict[str, Any]]:
-        """Only those who see all jobs learn that none of them uses a channel."""
+    async def _describe_all(self, request: web.Request, records: Mapping[str, ChannelRecord]) -> list[dict[str, Any]]:
+        """Return channels for a response. Only callers who see all jobs learn that no job uses a channel."""
         visibility = self._context.visibility(request)
         channels = {name: record.channel for name, record in records.items()}
-        unused = await _unused(channels, self._mirror, self._settings()) if visibility.unlimited else {}
+        unused = await _find_unused(channels, self._mirror, self._settings()) if visibility.unlimited else {}
         return [self._document(name, record, visibility, unused.get(name, "")) for name, record in records.items()]
 
     def _document(self, name: str, record: ChannelRecord, visibility: Visibility, unused: str) -> dict[str, Any]:
@@ -198,7 +199,7 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         channel = record.channel
         if not visibility.unlimited:
             channel = AlertSurroundings(self._context, visibility).seen_channel(channel)
-            channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
+            channel = msgspec.structs.replace(channel, rules=_visible_rules(visibility, channel.rules))
         return {
             "name": name,
             "type": channel.kind,
@@ -212,7 +213,7 @@ class ChannelRoutes(ContextResource, tag="notifications"):
         }
 
 
-def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
+def _visible_rules(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
     """Return the rules that select a visible job, without the names of other jobs."""
     visible: list[Rule] = []
     for rule in rules:
@@ -222,14 +223,14 @@ def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...
     return tuple(visible)
 
 
-def _test_message(channel: str, now: int, by: str) -> Notification:
+def _test_message(channel: str, now: TimeNs, by: str) -> Notification:
     title = "This is a test."
     text = f"{title} Channel {channel} works. {by} asked for this message."
     outage = Outage(Problem.TEST, since=now, due=now, detail=text, title=title)
     return Notification(channel, now, (Subject("test", outage),))
 
 
-def _check(channel: Channel) -> None:
+def _validate_channel(channel: Channel) -> None:
     """Try a channel with a test message, without sending it. Raises SpecError."""
     message = _test_message("", 1, "")
     facts = Facts(message, tuple(map(JobFacts, message.subjects)), 1)

@@ -1,6 +1,7 @@
-"""Says who was told of a job's trouble, and why the others were not. No I/O, no clock.
+"""Explains which channels were notified of a job's failure, and why the others were not. It has no I/O and no clock.
 
-The leader doesn't record why it stays quiet. So messages count first, then the reasons that other records prove."""
+The leader doesn't record why it sends nothing. So stored notifications count first, and then the reasons that other
+records prove. An outage is the time from a job's first failure until it works again."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ from dkronpy.core.model.runs.execution import Execution, Reason, State
 from dkronpy.core.model.runs.explanation import REPLACED
 from dkronpy.core.planner.run import Run
 from dkronpy.core.schedule.wording import Clock
-from dkronpy.core.values.units import DAY, HOUR, MINUTE
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, TimeNs
 from dkronpy.features.alerts.messages.message import counted, sentence
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.notification import Notification, Subject
@@ -26,8 +27,8 @@ from dkronpy.features.alerts.state.outbox import KEPT, MAX_KEPT
 from dkronpy.features.alerts.state.recipients import missing, recipients
 from dkronpy.features.alerts.state.silences import silencing, silent_until
 
-_ON_PURPOSE: Final = frozenset({Reason.EXCLUDED, Reason.CANCELLED, Reason.DELETED, Reason.DISABLED})
-_OVERLAPS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL, Reason.SUPERSEDED})
+_DELIBERATE_SKIPS: Final = frozenset({Reason.EXCLUDED, Reason.CANCELLED, Reason.DELETED, Reason.DISABLED})
+_OVERLAP_SKIPS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL, Reason.SUPERSEDED})
 
 
 class Answer(NamedTuple):
@@ -36,25 +37,25 @@ class Answer(NamedTuple):
 
 
 class Streak(NamedTuple):
-    """The runs around a trouble that did not succeed. Times in ns."""
+    """The series of unsuccessful runs to which a failure belongs."""
 
-    worked: int = 0
-    """When the job last worked before; 0 if that is not on record."""
-    ended: int = 0
-    """When it worked again; 0 if that is not on record."""
-    since: int = 0
+    worked: TimeNs = 0
+    """When the job last succeeded before the series; 0 if that is not on record."""
+    ended: TimeNs = 0
+    """When the job succeeded again; 0 if that is not on record."""
+    since: TimeNs = 0
     runs: int = 0
-    """0 if some of them may no longer be on record."""
+    """The number of runs in the series; 0 if some of them may no longer be on record."""
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """A run that ended `at` a time (ns), or a job that is blocked since then and so has no run."""
+    """A run that went wrong and ended `at` this time, or a job that a broken parent has blocked since then."""
 
-    at: int
+    at: TimeNs
     run: Sequence[Execution] = ()
     blocked: str = ""
-    """What it waits for, in words."""
+    """What a blocked job waits for, in words."""
 
     @property
     def group(self) -> int:
@@ -76,157 +77,160 @@ class Trouble:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """What is known about a trouble. Times in ns."""
+    """The records from which the notifications about a failure are explained."""
 
     name: str
     job: Job | None
     """The definition at that time, if it is still known."""
-    now: int
+    now: TimeNs
     channels: Mapping[str, ChannelRecord]
     notifications: Sequence[Notification]
-    """Those about all jobs, oldest first."""
+    """The notifications about all jobs, oldest first."""
     silences: Sequence[Silence]
-    """Also those that have ended."""
+    """The silences of that time, including ended silences."""
     streak: Streak
     nodes: Sequence[str]
-    """Where it happened."""
-    decided: int
+    """The nodes on which the job failed."""
+    decided: TimeNs
     """By when the leader decides on a message, going by `notify-after` and the job's `after`."""
-    due: int
-    """When the leader decides on its outage, if it has yet to."""
+    due: TimeNs
+    """When the leader will decide on the failure's outage; 0 if it has done so."""
     heard: Sequence[Heard]
-    """Who knows of its outage, if that is the job's newest."""
-    stopped: int
+    """The notification log of the failure's outage, if that is the job's newest outage."""
+    stopped: TimeNs
     """When the job was next disabled or made a shadow; 0 if it wasn't."""
 
 
-class _Message(NamedTuple):
+class _JobMessage(NamedTuple):
     notification: Notification
     subject: Subject
 
 
 class Inquiry:
-    """Answers for each receiver of one trouble."""
+    """Explains for each receiver whether it was notified of one failure."""
 
-    def __init__(self, trouble: Trouble, records: Records, show: Clock) -> None:
-        self._trouble, self._records, self._show = trouble, records, show
+    def __init__(self, failure: Trouble, records: Records, show: Clock) -> None:
+        self._failure, self._records, self._show = failure, records, show
         self._channels = {name: record.channel for name, record in sorted(records.channels.items())}
         job = records.job
         self._messages = [
-            _Message(notification, subject)
+            _JobMessage(notification, subject)
             for notification in records.notifications
             for subject in subjects_of(records.name, notification)
             if job is None or subject.outage.due >= job.created  # not about a deleted job of the same name
         ]
-        self._about = [one for one in self._messages if trouble.is_in(one.subject.outage)]
+        self._about_failure = [one for one in self._messages if failure.is_in(one.subject.outage)]
         ended = sum(1 for one in records.notifications if one.ended)
         team = self._messages[-1].subject.team if self._messages else None
         oldest = {
             one.team: one.made for one in reversed(records.notifications) if one.ended and team in (None, one.team)
         }
-        self._kept = trouble.at > max(records.now - KEPT, max(oldest.values(), default=0) if ended >= MAX_KEPT else 0)
-        """Whether a message about it would still be in the store."""
+        self._is_retained = failure.at > max(
+            records.now - KEPT, max(oldest.values(), default=0) if ended >= MAX_KEPT else 0
+        )
+        """Whether a notification about the failure would still be in the store."""
 
     def answers(self) -> dict[str, Answer]:
-        """Return the answers by channel. One that holds for everybody has the channel ""."""
-        job, group = self._records.job, self._trouble.group
-        named = any(group in (one.subject.outage.group, one.subject.outage.last) for one in self._about)
-        if not named and (words := self._no_failure()):
+        """Return the explanations by channel. An explanation that holds for all channels has the key ""."""
+        job, group = self._records.job, self._failure.group
+        named = any(group in (one.subject.outage.group, one.subject.outage.last) for one in self._about_failure)
+        if not named and (words := self._explain_exemption()):
             return {"": Answer(Hearing.NOT_TOLD, words)}
         names = [*(() if job is None else recipients(job, self._channels))]
-        names += [one.notification.channel for one in self._about]
-        answers = {name: self._answer(name) for name in dict.fromkeys(names)}
+        names += [one.notification.channel for one in self._about_failure]
+        answers = {name: self._explain_channel(name) for name in dict.fromkeys(names)}
         lacking = {} if job is None else missing(job, job.notify.to or (), self._channels)
-        lacking |= {one.instead_of: one.undelivered for _, one in self._about if one.instead_of}
+        lacking |= {one.instead_of: one.undelivered for _, one in self._about_failure if one.instead_of}
         for name, reason in lacking.items():
-            if not any(one.notification.channel == name for one in self._about):
-                answers[name] = Answer(Hearing.UNDELIVERED, sentence(reason) + self._instead(name))
-        if answers or job is None or not self._kept:
-            return answers or {"": self._unknown("")}
+            if not any(one.notification.channel == name for one in self._about_failure):
+                answers[name] = Answer(Hearing.UNDELIVERED, sentence(reason) + self._describe_fallback(name))
+        if answers or job is None or not self._is_retained:
+            return answers or {"": self._explain_unknown("")}
         words = "No channel is a default or has a rule for this job." if self._channels else "There is no channel."
         return {"": Answer(Hearing.NOT_TOLD, words)}
 
-    def _no_failure(self) -> str:
-        """Say why the trouble is none that anybody hears of; "" if it may be."""
-        job, run, bad = self._records.job, self._trouble.run, self._trouble.bad
+    def _explain_exemption(self) -> str:
+        """Say why nobody is ever notified of such a run; "" if somebody may be."""
+        job, run, failed = self._records.job, self._failure.run, self._failure.bad
         if any(one.reason == Reason.SHADOW for one in run) or (job is not None and job.shadow):
             return "The job was a shadow, and nobody hears of those."
         if any(one.state.final and not one.success for one in run):
             if not all(one.state.final for one in run):
                 return "The run has not ended. It only counts as failed after its last attempt on every node."
-            if not bad:
+            if not failed:
                 return "A retry succeeded, so the run did not fail."
-            if all(one.ended_by for one in bad):
-                return f"The run was ended by {person(bad[0].ended_by)}, which is not a failure."
-            if all(one.reason in _ON_PURPOSE for one in bad):
+            if all(one.ended_by for one in failed):
+                return f"The run was ended by {person(failed[0].ended_by)}, which is not a failure."
+            if all(one.reason in _DELIBERATE_SKIPS for one in failed):
                 return "It was skipped on purpose, which is not a failure."
         if job is not None and job.notify.to == ():
             return "The job had notify.to: [] at that time, which means nobody."
-        if job is not None and Event.FAILURE not in job.notify.on and (bad or not run):
+        if job is not None and Event.FAILURE not in job.notify.on and (failed or not run):
             return "The job's notify.on did not include failure at that time."
         return ""
 
-    def _answer(self, channel: str) -> Answer:
-        trouble, records = self._trouble, self._records
+    def _explain_channel(self, channel: str) -> Answer:
+        failure, records = self._failure, self._records
         own = [one for one in self._messages if one.notification.channel == channel]
-        about = [one for one in own if trouble.is_in(one.subject.outage) and not one.subject.is_recovery]
-        known = self._known(own)
-        unbroken = bool(known) and known[-1].subject.outage.since >= records.streak.worked
-        news = any(one.occasion.is_first and one.outage.last == trouble.group for _, one in about)
-        silenced = self._silenced(channel)
-        if unbroken and not news and not records.due:
-            answer = self._knew(known, about)
+        about = [one for one in own if failure.is_in(one.subject.outage) and not one.subject.is_recovery]
+        earlier = self._earlier_open_messages(own)
+        is_same_outage = bool(earlier) and earlier[-1].subject.outage.since >= records.streak.worked
+        is_first_report = any(one.occasion.is_first and one.outage.last == failure.group for _, one in about)
+        silenced = self._explain_silence(channel)
+        if is_same_outage and not is_first_report and not records.due:
+            answer = self._explain_known(earlier, about)
         elif about:
-            answer = self._delivery(_best(about))
-        elif reason := silenced or self._too_short() or self._not_due():
+            answer = self._explain_delivery(_pick_message(about))
+        elif reason := silenced or self._explain_threshold() or self._explain_not_due():
             return reason
-        elif known and self._still_holds(known[-1].subject):
-            return self._knew(known, about)
+        elif earlier and self._is_still_current(earlier[-1].subject):
+            return self._explain_known(earlier, about)
         else:
-            return self._by_rule(channel) or self._replaced(own) or self._unknown(channel)
+            return self._explain_rule(channel) or self._explain_replaced(own) or self._explain_unknown(channel)
         return answer._replace(words=f"{answer.words} {silenced.words}") if silenced else answer
 
     # ---- messages
 
-    def _known(self, messages: Sequence[_Message]) -> list[_Message]:
-        """Return the earlier messages that said, like the last of them, that the job is broken or flaps."""
-        trouble, known = self._trouble, list[_Message]()
+    def _earlier_open_messages(self, messages: Sequence[_JobMessage]) -> list[_JobMessage]:
+        """Return the messages that had already reported the job as broken or flapping, with no recovery after them."""
+        failure, earlier = self._failure, list[_JobMessage]()
         for message in messages:
             subject, outage = message.subject, message.subject.outage
-            if outage.since >= trouble.at or trouble.is_in(outage) or outage.problem is Problem.UNUSUAL:
+            if outage.since >= failure.at or failure.is_in(outage) or outage.problem is Problem.UNUSUAL:
                 continue
-            if subject.ended or (known and _story(known[-1].subject) != _story(subject)):
-                known.clear()
+            if subject.ended or (earlier and _incident_key(earlier[-1].subject) != _incident_key(subject)):
+                earlier.clear()
             if not subject.ended:
-                known.append(message)
-        return known
+                earlier.append(message)
+        return earlier
 
-    def _still_holds(self, subject: Subject) -> bool:
-        """Whether a message holds although the job has worked since: its receiver would have heard of the end."""
+    def _is_still_current(self, subject: Subject) -> bool:
+        """Whether a message still applies although the job has succeeded since, because its end would have been
+        sent."""
         job = self._records.job
         return subject.flapping is not None or (job is not None and Event.RECOVERY in job.notify.on)
 
-    def _knew(self, known: Sequence[_Message], later: Sequence[_Message]) -> Answer:
-        notification, subject = message = _best([*known, *later])
-        if not notification.sent or notification.ended > self._trouble.at:
-            return self._delivery(message)
+    def _explain_known(self, earlier: Sequence[_JobMessage], later: Sequence[_JobMessage]) -> Answer:
+        notification, subject = message = _pick_message([*earlier, *later])
+        if not notification.sent or notification.ended > self._failure.at:
+            return self._explain_delivery(message)
         if subject.flapping is not None:
             what = "flaps. Short outages give no message meanwhile"
         else:
             what = "is broken. Until it hears of a recovery, it only gets reminders"
         return Answer(Hearing.KNEW, f"It has known since {self._show(notification.ended)} that the job {what}.")
 
-    def _replaced(self, messages: Sequence[_Message]) -> Answer | None:
-        """Answer if the next message had to wait, and took the place of one about earlier trouble."""
-        later = next((one for one in messages if one.subject.outage.since > self._trouble.at), None)
-        if later is None or not (self._kept and later.subject.anew and later.notification.not_before):
+    def _explain_replaced(self, messages: Sequence[_JobMessage]) -> Answer | None:
+        """Explain that the message was delayed, and was replaced by a message about a later failure, if so."""
+        later = next((one for one in messages if one.subject.outage.since > self._failure.at), None)
+        if later is None or not (self._is_retained and later.subject.anew and later.notification.not_before):
             return None
-        hearing, words = self._delivery(later)
+        state, words = self._explain_delivery(later)
         return Answer(
-            hearing, f"The job broke again before a message was sent, so that is about the newer failure. {words}"
+            state, f"The job broke again before a message was sent, so that is about the newer failure. {words}"
         )
 
-    def _delivery(self, message: _Message) -> Answer:
+    def _explain_delivery(self, message: _JobMessage) -> Answer:
         (notification, subject), show = message, self._show
         place = f" in place of {subject.instead_of}" if subject.instead_of else ""
         if notification.sent:
@@ -246,13 +250,13 @@ class Inquiry:
                 words = f"has failed {counted(notification.attempts, 'time')}, and is tried again on "
                 words += show(notification.not_before)
             words = sentence(f"the message{place} {words}: {notification.error}")
-            return Answer(Hearing.UNDELIVERED, words + self._instead(notification.channel))
+            return Answer(Hearing.UNDELIVERED, words + self._describe_fallback(notification.channel))
         if notification.not_before <= self._records.now:
             return Answer(Hearing.WAITING, f"The message{place} is ready for the leader to send.")
         until = show(notification.not_before)
-        return Answer(Hearing.WAITING, f"The message{place} waits until {until}, because {self._held(message)}.")
+        return Answer(Hearing.WAITING, f"The message{place} waits until {until}, because {self._hold_reason(message)}.")
 
-    def _held(self, message: _Message) -> str:
+    def _hold_reason(self, message: _JobMessage) -> str:
         notification, subject = message
         if notification.digest:
             return "the channel is quiet"
@@ -267,16 +271,16 @@ class Inquiry:
             return "it collects the jobs that fail for a common cause, of which the channel has just heard"
         return "the channel has reached its limit of messages an hour"
 
-    def _instead(self, channel: str) -> str:
-        """Return a sentence to append about who was told in place of a channel; "" if nobody was."""
-        stand_ins = [one for one in self._messages if one.subject.instead_of == channel and one.notification.sent]
+    def _describe_fallback(self, channel: str) -> str:
+        """Return a sentence to append about who was notified in place of a channel; "" if nobody was."""
+        fallbacks = [one for one in self._messages if one.subject.instead_of == channel and one.notification.sent]
         since = self._records.streak.worked
-        names = sorted({one.channel for one, subject in stand_ins if since <= subject.outage.since <= self._trouble.at})
+        names = sorted({one.channel for one, subject in fallbacks if since <= subject.outage.since <= self._failure.at})
         return f" The news went to {' and '.join(names)} instead." if names else ""
 
     # ---- reasons without a message
 
-    def _silenced(self, channel: str) -> Answer | None:
+    def _explain_silence(self, channel: str) -> Answer | None:
         records = self._records
         time = min(records.decided, records.now)
         silence = silencing(records.silences, records.name, records.nodes, channel, time)
@@ -289,46 +293,48 @@ class Inquiry:
         words = sentence(f"{words}: {silence.reason}" if silence.reason else words)
         return Answer(Hearing.SILENCED, f"{words} Only what is still broken then is told.")
 
-    def _too_short(self) -> Answer | None:
-        """Answer if the trouble has not reached the job's `after`."""
+    def _explain_threshold(self) -> Answer | None:
+        """Explain that the failures have not reached the job's `notify.after`, if so."""
         job, streak = self._records.job, self._records.streak
         if job is None or not streak.runs:
             return None
-        notify, ripe = job.notify, streak.since + job.notify.patience
-        # A number doesn't delay what the next run won't mend. Only the lack of a message shows that it did here.
-        counts = any(one.state.ran for one in self._trouble.bad) or (self._kept and not self._records.due)
+        notify, due_at = job.notify, streak.since + job.notify.patience
+        # The required number of failures is ignored for problems that the next run won't fix. For a run that never
+        # started, only the absence of a message proves that the number was applied.
+        counts = any(one.state.ran for one in self._failure.bad) or (self._is_retained and not self._records.due)
         if counts and streak.runs < notify.failures:
             words = f"only {counted(streak.runs, 'run')} in a row failed"
             words += " before it worked again" if streak.ended else " so far"
-        elif notify.patience and (streak.ended or self._records.now) < ripe:
-            words = "it worked again sooner" if streak.ended else f"that is not reached before {self._show(ripe)}"
+        elif notify.patience and (streak.ended or self._records.now) < due_at:
+            words = "it worked again sooner" if streak.ended else f"that is not reached before {self._show(due_at)}"
         else:
             return None
         return Answer(Hearing.NOT_TOLD, f"The job had notify.after: {notify.after}, and {words}.")
 
-    def _not_due(self) -> Answer | None:
+    def _explain_not_due(self) -> Answer | None:
         due = self._records.due
         if due > self._records.now:
             words = f"A message is not due yet: the cluster waits for other failures, until {self._show(due)} at most."
             return Answer(Hearing.WAITING, words)
         return Answer(Hearing.WAITING, "The leader has yet to decide on a message.") if due else None
 
-    def _by_rule(self, channel: str) -> Answer | None:
-        """Name a rule that keeps such trouble untold. Each has exceptions, so it must be sure that nothing was sent."""
-        records, bad, job = self._records, self._trouble.bad, self._records.job
-        if job is None or not self._kept or any(one.receiver[0] == channel for one in records.heard):
+    def _explain_rule(self, channel: str) -> Answer | None:
+        """Name a rule that suppresses the notification. Rules have exceptions, so it must be certain that none was
+        sent."""
+        records, failed, job = self._records, self._failure.bad, self._records.job
+        if job is None or not self._is_retained or any(one.receiver[0] == channel for one in records.heard):
             return None
-        ordinary = job.notify.level is not Urgency.URGENT and not self._about
+        ordinary = job.notify.level is not Urgency.URGENT and not self._about_failure
         if 0 < records.stopped <= records.decided:
             words = f"The job was disabled or made a shadow on {self._show(records.stopped)}, before a message was due."
-        elif ordinary and not self._trouble.run:
+        elif ordinary and not self._failure.run:
             words = (
                 "A blocked job only gets a message of its own if it is urgent, or has channels that the broken job "
                 "lacks. Ask about the job that it waits for."
             )
-        elif ordinary and any(one.reason == Reason.PAUSED for one in bad):
+        elif ordinary and any(one.reason == Reason.PAUSED for one in failed):
             words = "A fire that a pause skips is only told if the job is urgent, or if it was its last one."
-        elif ordinary and bad and all(map(_gave_way, bad)):
+        elif ordinary and failed and all(map(_was_displaced, failed)):
             words = (
                 "A run that gives way to another one is only told from the third in a row, unless the job is urgent."
             )
@@ -338,16 +344,16 @@ class Inquiry:
             return None
         return Answer(Hearing.NOT_TOLD, words)
 
-    def _unknown(self, channel: str) -> Answer:
-        """Say what the records lack."""
-        records, at = self._records, self._trouble.at
-        heard = next((one for one in records.heard if one.receiver[0] == channel), None)
-        crowded = (one for one in records.notifications if one.more and one.channel == channel)
-        if heard is not None:
-            words = f"A message was made for it on {self._show(heard.said)}, but none that is kept names the job."
-        elif not self._kept:
+    def _explain_unknown(self, channel: str) -> Answer:
+        """Say why the records don't show whether the channel was notified."""
+        records, at = self._records, self._failure.at
+        log_entry = next((one for one in records.heard if one.receiver[0] == channel), None)
+        truncated = (one for one in records.notifications if one.more and one.channel == channel)
+        if log_entry is not None:
+            words = f"A message was made for it on {self._show(log_entry.said)}, but none that is kept names the job."
+        elif not self._is_retained:
             words = f"Messages of that time may be gone: the newest {MAX_KEPT} are kept, for {KEPT // DAY} days."
-        elif any(one.made <= records.decided + MINUTE and at <= (one.ended or at) for one in crowded):
+        elif any(one.made <= records.decided + MINUTE and at <= (one.ended or at) for one in truncated):
             words = "A message of that time was about too many jobs to name them all. This one may be among them."
         elif records.job is None:
             words = "No message is on record, and the job's definition of that time is not known."
@@ -365,18 +371,18 @@ def subjects_of(job: str, notification: Notification) -> Iterator[Subject]:
             yield one
 
 
-def _best(messages: Sequence[_Message]) -> _Message:
+def _pick_message(messages: Sequence[_JobMessage]) -> _JobMessage:
     """Return the first message that was sent, or else the newest."""
     return next((one for one in messages if one.notification.sent), messages[-1])
 
 
-def _story(subject: Subject) -> tuple[bool, int]:
+def _incident_key(subject: Subject) -> tuple[bool, int]:
     """Return what the messages about one outage, or one time of flapping, have in common."""
     return subject.flapping is None, (subject.flapping or subject.outage).since
 
 
-def _gave_way(execution: Execution) -> bool:
-    """Whether it was skipped or killed for another run of its job."""
+def _was_displaced(execution: Execution) -> bool:
+    """Whether the execution was skipped or killed in favour of another run of its job."""
     if execution.state is State.KILLED:
         return execution.attempt == 1 and execution.error == REPLACED
-    return execution.state is State.SKIPPED and execution.reason in _OVERLAPS
+    return execution.state is State.SKIPPED and execution.reason in _OVERLAP_SKIPS

@@ -1,4 +1,4 @@
-"""Looks up a job's trouble, and the records that say who was told of it."""
+"""Looks up a job's failure, and the records from which `explain_told.py` explains who was notified of it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.run import Run
 from dkronpy.core.schedule.wording import Clock
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import MINUTE
+from dkronpy.core.values.units import MINUTE, TimeNs
 from dkronpy.features.alerts.api.explain_told import Inquiry, Records, Streak, Trouble, subjects_of
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS, SILENCES
@@ -29,13 +29,13 @@ from dkronpy.storage.catalog.chains import blockers
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.history.contract import AuditQuery, Query
 
-_MOST: Final = 1000
-"""How many executions are read on each side of a run, and how many acts."""
-_FAILURES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
+_MAX_READ_RECORDS: Final = 1000
+"""How many executions, and how many audit events, are read before and after a failure."""
+_FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
 
 
 class Troubles:
-    """The troubles of one job, as one caller may see them. Holds for one answer."""
+    """Finds the failures of one job, as one caller may see them. It takes a snapshot, so it serves one response."""
 
     def __init__(self, context: Context, visibility: Visibility, job: Job) -> None:
         self._context, self._visibility, self._job = context, visibility, job
@@ -43,29 +43,29 @@ class Troubles:
         self._state = state_of(mirror, job.name)
         self._notified = 0 if mirror.cursor is None else mirror.cursor.value.notified
         self._notifications = [mirror.table(NOTIFICATIONS)[id].value for id in sorted(mirror.table(NOTIFICATIONS))]
-        told = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
-        self._outages = [*told, *filter(None, [self._state.outage])]
-        """Oldest first. The same outage may be there several times."""
+        notified = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
+        self._outages = [*notified, *filter(None, [self._state.outage])]
+        """The job's outages (periods of failure), oldest first. An outage may be listed several times."""
 
-    async def newest(self, now: int) -> Trouble | None:
+    async def newest(self, now: TimeNs) -> Trouble | None:
         own = self._state.outage
         if (own is None or own.ended or own.blocked_by) and (blocked := self.blocked(now)) is not None:
             return blocked
-        failed, _ = await self._context.executions.page(Query(job=self._job.name, states=_FAILURES), limit=1)
+        failed, _ = await self._context.executions.page(Query(job=self._job.name, states=_FAILED_STATES), limit=1)
         group = max([0, *(one.group for one in failed), *(one.last for one in self._outages[-1:])])
         return await self.of_run(group) if group else None
 
     async def of_run(self, group: int) -> Trouble | None:
-        """Return the trouble of a run; None if it had none, or is not on record."""
+        """Return the failure of a run; None if nothing went wrong, or the run is not on record."""
         run, _ = await self._context.executions.newest(Query(job=self._job.name, group=group))
         if not run:
             return None
-        trouble = Trouble(_end(run), run)
+        failure = Trouble(_end_time(run), run)
         failed = any(one.state.final and not one.success for one in run)
-        return trouble if failed or any(map(trouble.is_in, self._outages)) else None
+        return failure if failed or any(map(failure.is_in, self._outages)) else None
 
-    def blocked(self, at: int) -> Trouble | None:
-        """Return the trouble of a job that waited for a broken one at that time (ns), if a record says so."""
+    def blocked(self, at: TimeNs) -> Trouble | None:
+        """Return the job's failure if a record says that it waited for a broken ancestor at that time."""
         own = next((one for one in reversed(self._outages) if one.since <= at), None)
         if own is not None and own.blocked_by and (at < own.ended if own.ended else own is self._state.outage):
             return Trouble(own.since, blocked=self._visibility.seen_outage(self._job.name, own).detail)
@@ -75,77 +75,78 @@ class Troubles:
                 return Trouble(outage.since, blocked=f"it waits for {name}, which is broken")
         return None
 
-    async def told(self, trouble: Trouble, edits: Sequence[Edit], now: int, show: Clock) -> ToldShape:
-        outage, told = self._state.outage, self._state.told
-        outage = outage if outage is not None and trouble.is_in(outage) else None
-        job = next((edit.job for edit in reversed(edits) if edit.since <= trouble.at), None)
-        decided = trouble.at + self._context.services.settings().notify_after + (job.notify.patience if job else 0)
+    async def told(self, failure: Trouble, edits: Sequence[Edit], now: TimeNs, show: Clock) -> ToldShape:
+        outage, notified = self._state.outage, self._state.told
+        outage = outage if outage is not None and failure.is_in(outage) else None
+        job = next((edit.job for edit in reversed(edits) if edit.since <= failure.at), None)
+        decided = failure.at + self._context.services.settings().notify_after + (job.notify.patience if job else 0)
         stops = (edit.since for edit in edits if edit.job is not None and (edit.job.disabled or edit.job.shadow))
-        streak = await self._streak(trouble, outage)
+        streak = await self._find_streak(failure, outage)
         if outage is not None:
             due = outage.due if outage.due > self._notified else 0
         else:  # a blocked job only gets an outage when the message about the job above it is due
-            due = decided if trouble.blocked and now < decided else 0
+            due = decided if failure.blocked and now < decided else 0
         records = Records(
             name=self._job.name,
             job=job,
             now=now,
             channels={name: stored.value for name, stored in self._mirror.table(CHANNELS).items()},
             notifications=self._notifications,
-            silences=await self._silences(streak.worked, decided),
+            silences=await self._find_silences(streak.worked, decided),
             streak=streak,
-            nodes=[one.node for one in trouble.bad if one.node] or (() if outage is None else outage.where),
+            nodes=[one.node for one in failure.bad if one.node] or (() if outage is None else outage.where),
             decided=decided,
             due=due,
-            heard=() if outage is None or told is None else told.at(self._notified).heard,
-            stopped=next((since for since in stops if since > trouble.at), 0),
+            heard=() if outage is None or notified is None else notified.at(self._notified).heard,
+            stopped=next((since for since in stops if since > failure.at), 0),
         )
-        at = due_time(trouble.run[0]) if trouble.run else trouble.at
-        about = f"About the run of {show(at)}" if trouble.run else f"Blocked since {show(at)}: {trouble.blocked}"
-        answers = Inquiry(trouble, records, show).answers()
+        at = due_time(failure.run[0]) if failure.run else failure.at
+        about = f"About the run of {show(at)}" if failure.run else f"Blocked since {show(at)}: {failure.blocked}"
+        answers = Inquiry(failure, records, show).answers()
         receivers = [ToldReceiverShape(channel, *answer) for channel, answer in answers.items()]
-        return ToldShape(rfc3339(at), str(trouble.group or ""), about, receivers)
+        return ToldShape(rfc3339(at), str(failure.group or ""), about, receivers)
 
-    async def _streak(self, trouble: Trouble, outage: Outage | None) -> Streak:
-        """`outage` is the trouble's own, if the job's state still has it. Otherwise the history is counted."""
-        reader, query, group = self._context.executions, Query(job=self._job.name), trouble.group or trouble.at
-        earlier, complete = await reader.newest(replace(query, until=group), _MOST)
+    async def _find_streak(self, failure: Trouble, outage: Outage | None) -> Streak:
+        """Return the series of failed runs: from the `outage` if the job's state still has it, or else from the
+        history."""
+        reader, query, group = self._context.executions, Query(job=self._job.name), failure.group or failure.at
+        earlier, complete = await reader.newest(replace(query, until=group), _MAX_READ_RECORDS)
         runs = by_run(earlier)
-        worked = max((end for end in _successes(runs) if end < trouble.at), default=0)
+        last_success = max((end for end in _success_times(runs) if end < failure.at), default=0)
         if outage is not None:
-            return Streak(worked, outage.ended, outage.since, outage.count)
+            return Streak(last_success, outage.ended, outage.since, outage.count)
         later, length, whole = list[list[Execution]](), MINUTE, True
         # The history returns the newest runs first, so look for the next success in growing steps.
-        while whole and not _successes(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
-            found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MOST)
+        while whole and not _success_times(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
+            found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MAX_READ_RECORDS)
             later, length = by_run(found) if whole else [], length * 4
-        ended = min(_successes(later), default=0)
-        failed = [run for run in (*runs, *later) if worked < _end(run) < ended and _is_failure(run)]
-        begun = worked > 0 or (complete and await reader.count(query) >= self._state.ended_count)
-        count = sum(run[0].count for run in failed) if begun else 0
-        return Streak(worked, ended, min(map(_end, failed), default=0), count)
+        ended = min(_success_times(later), default=0)
+        failed = [run for run in (*runs, *later) if last_success < _end_time(run) < ended and _is_failure(run)]
+        is_start_known = last_success > 0 or (complete and await reader.count(query) >= self._state.ended_count)
+        count = sum(run[0].count for run in failed) if is_start_known else 0
+        return Streak(last_success, ended, min(map(_end_time, failed), default=0), count)
 
-    async def _silences(self, worked: int, time: int) -> list[Silence]:
-        """Return the silences that were made before a time (ns), but not those that ended when the job `worked`."""
+    async def _find_silences(self, last_success: TimeNs, time: TimeNs) -> list[Silence]:
+        """Return the silences that were created before `time`, unless the job's last success has ended them."""
+        # Ended silences are deleted from the store, so they are rebuilt from the audit log.
         query = AuditQuery(kind=ObjectKind.SILENCE, names=frozenset({self._job.name, ""}), allowed=True)
         sides = replace(query, since=first_id(time)), replace(query, before=first_id(time))
-        acts = [act for side in sides for _, act in await newest_acts(self._context, side, _MOST)]
-        audited = audited_silences(reversed(acts)).items()
-        silences = {id: one for id, one in audited if not one.until_success or one.since > worked}
+        events = [event for side in sides for _, event in await newest_acts(self._context, side, _MAX_READ_RECORDS)]
+        audited = audited_silences(reversed(events)).items()
+        silences = {id: one for id, one in audited if not one.until_success or one.since > last_success}
         silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
         seen = AlertSurroundings(self._context, self._visibility).sees_silence
-        made = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
-        return [one if seen(one) else replace(one, by="", reason="") for one in made]
+        relevant = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
+        return [one if seen(one) else replace(one, by="", reason="") for one in relevant]
 
 
-def _end(run: Sequence[Execution]) -> int:
+def _end_time(run: Sequence[Execution]) -> TimeNs:
     return max(one.finished or one.decided for one in run)
 
 
-def _successes(runs: Sequence[Sequence[Execution]]) -> list[int]:
-    """Return when (ns) those runs ended that succeeded."""
-    return [_end(run) for run in runs if Run(run).succeeded]
+def _success_times(runs: Sequence[Sequence[Execution]]) -> list[TimeNs]:
+    return [_end_time(run) for run in runs if Run(run).succeeded]
 
 
 def _is_failure(run: Sequence[Execution]) -> bool:
-    return any((one.state in _FAILURES or one.left_out) and not one.ended_by for one in Run(run).last_attempts())
+    return any((one.state in _FAILED_STATES or one.left_out) and not one.ended_by for one in Run(run).last_attempts())

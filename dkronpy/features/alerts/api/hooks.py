@@ -1,4 +1,4 @@
-"""What channels, silences, alarms and notifications add to the core's routes."""
+"""Adds channels, silences, alarms and notifications to the core's routes."""
 
 from __future__ import annotations
 
@@ -27,17 +27,19 @@ class AlertHooks(Hooks):
     def job_fields(self) -> ExtraFields:
         silences = self._active.get()
 
-        def of(name: str, state: JobState) -> dict[str, object]:
-            taker = silences.taker(name)
-            return {"silenced": silences.of(name, state) != "", "taken_by": "" if taker is None else taker.by}
+        def fields_of(name: str, state: JobState) -> dict[str, object]:
+            acknowledgement = silences.taker(name)
+            taken_by = "" if acknowledgement is None else acknowledgement.by
+            return {"silenced": silences.of(name, state) != "", "taken_by": taken_by}
 
-        return ExtraFields(of, silences.until or NEVER, SILENCES.name)
+        return ExtraFields(fields_of, silences.until or NEVER, SILENCES.name)
 
     def channels(self) -> Collection[str]:
         return self._channels
 
     def attracted(self, job: Job) -> Iterable[str]:
-        """A rule that names jobs does not count: it is the choice of whoever wrote the channel."""
+        """Leave out the rules that name jobs, because they are the choice of the channel's author and not of the
+        job's."""
         if job.notify.to is None:
             for name, stored in self._channels.items():
                 if any(not rule.jobs and selects(rule, job) for rule in stored.value.channel.rules):
@@ -50,9 +52,9 @@ class AlertHooks(Hooks):
         return open_alarms(self._mirror)
 
     async def told(self, context: Context, question: Question) -> ToldShape | None:
-        troubles = Troubles(context, question.visibility, question.job)
+        finder = Troubles(context, question.visibility, question.job)
         if question.run:
-            trouble = await troubles.of_run(question.run)
+            failure = await finder.of_run(question.run)
         else:
-            trouble = await troubles.newest(question.now) if question.at is None else troubles.blocked(question.at)
-        return None if trouble is None else await troubles.told(trouble, question.edits, question.now, question.show)
+            failure = await finder.newest(question.now) if question.at is None else finder.blocked(question.at)
+        return None if failure is None else await finder.told(failure, question.edits, question.now, question.show)

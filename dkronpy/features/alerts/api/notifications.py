@@ -17,6 +17,7 @@ from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.faults import HealthChecks
 from dkronpy.core.model.outage import Occasion, Problem
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.silences import SilenceCache
 from dkronpy.features.alerts.kinds import NOTIFICATIONS
 from dkronpy.features.alerts.messages.facts import Facts, JobFacts
@@ -24,9 +25,10 @@ from dkronpy.features.alerts.messages.gathering import current
 from dkronpy.features.alerts.messages.writing import title
 from dkronpy.features.alerts.model.notification import Notification, Subject
 from dkronpy.features.alerts.state.outbox import MAX_KEPT
+from dkronpy.storage.catalog.chains import definition
 from dkronpy.storage.catalog.job_names import job_name
 
-_Reported = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
+_ReportedProblem = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
 
 
@@ -35,7 +37,7 @@ class SubjectShape(msgspec.Struct, frozen=True):
 
     name: str
     """A job, or an alarm if the problem is `fault`."""
-    problem: _Reported
+    problem: _ReportedProblem
     since: Timestamp
     ended_at: Timestamp | None
     count: int
@@ -94,7 +96,7 @@ class NotificationShape(msgspec.Struct, frozen=True):
     """How many further jobs it is about."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class NotificationRoutes(ContextResource, tag="notifications"):
     _active: SilenceCache
     _checks: HealthChecks
@@ -127,24 +129,23 @@ class NotificationRoutes(ContextResource, tag="notifications"):
             notification = seen_part(stored.value, visibility)
             if notification is None:
                 continue
-            about = job is None or any(
+            is_about_job = job is None or any(
                 subject.name == job and subject.outage.of_job for subject in notification.subjects
             )
-            made = (since or 0) <= notification.made and (until is None or notification.made <= until)
-            if about and made and channel in (None, notification.channel):
-                shapes.append(_shape(id, self._facts(notification, visibility)))
+            is_in_period = (since or 0) <= notification.made and (until is None or notification.made <= until)
+            if is_about_job and is_in_period and channel in (None, notification.channel):
+                shapes.append(_describe_notification(id, self._gather_facts(notification, visibility)))
         return shapes
 
-    def _facts(self, notification: Notification, visibility: Visibility) -> Facts:
-        """Return what the caller may know without the history: how things stand now if the notification waits, and
-        else what it has recorded."""
+    def _gather_facts(self, notification: Notification, visibility: Visibility) -> Facts:
+        """Return the facts for a notification's title, without reading the history: the jobs' current state if the
+        notification waits, or else the state that it has recorded."""
         now = notification.ended or self._now()
         members = () if notification.ended else self._cluster.members()
         jobs: list[JobFacts] = []
         for subject in notification.subjects:
             if notification.ended:
-                stored = self._mirror.jobs.get(subject.name) if subject.outage.of_job else None
-                job = JobFacts(subject, None if stored is None else stored.value)
+                job = JobFacts(subject, definition(self._mirror, subject.name) if subject.outage.of_job else None)
             else:
                 job = current(subject, self._mirror, members, self._active.get())
             job = job.with_check(self._checks)
@@ -156,21 +157,21 @@ class NotificationRoutes(ContextResource, tag="notifications"):
 
 
 def seen_part(notification: Notification, visibility: Visibility) -> Notification | None:
-    """Return the part of a notification that concerns jobs that somebody may see; None if there is none."""
+    """Return the notification with only the jobs that the caller may see; None if no job is left."""
     if visibility.unlimited:
         return notification
     subjects = tuple(one for one in notification.subjects if one.outage.of_job and visibility.sees(one.name))
     return replace(notification, subjects=subjects, more=0) if subjects else None
 
 
-def _shape(id: str, facts: Facts) -> NotificationShape:
+def _describe_notification(id: str, facts: Facts) -> NotificationShape:
     notification = facts.notification
     return NotificationShape(
         id=id,
         channel=notification.channel,
         address=notification.address,
         made_at=rfc3339(notification.made),
-        state=_state(notification, facts.now),
+        state=_delivery_state(notification, facts.now),
         ended_at=time_or_null(notification.ended),
         attempts=notification.attempts,
         next_attempt_at=None if notification.ended else time_or_null(notification.not_before or notification.made),
@@ -178,18 +179,18 @@ def _shape(id: str, facts: Facts) -> NotificationShape:
         title=title(facts),
         reminder=notification.reminder,
         digest=notification.digest,
-        subjects=[_subject(job.subject, facts.occasion(job)) for job in facts.jobs],
+        subjects=[_describe_subject(job.subject, facts.occasion(job)) for job in facts.jobs],
         more=notification.more,
     )
 
 
-def _state(notification: Notification, now: int) -> _Delivery:
+def _delivery_state(notification: Notification, now: TimeNs) -> _Delivery:
     if notification.ended:
         return "sent" if notification.sent else "failed"
     return "held" if not notification.attempts and notification.not_before > now else "waiting"
 
 
-def _subject(subject: Subject, occasion: Occasion) -> SubjectShape:
+def _describe_subject(subject: Subject, occasion: Occasion) -> SubjectShape:
     outage = subject.outage
     return SubjectShape(
         name=subject.name,

@@ -1,6 +1,4 @@
-"""Who is told about a job, about several jobs, or about one that is being written.
-
-The answers follow the rules by which the leader picks channels."""
+"""The routes that say who is notified about a job. They use the same rules as the leader does to pick channels."""
 
 from __future__ import annotations
 
@@ -14,10 +12,11 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, schema_ref
 from dkronpy.api.base.parameters import ExistingJob, InBody
-from dkronpy.api.base.query import JobNames, Named
+from dkronpy.api.base.query import Alias, JobNames
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import one_of
 from dkronpy.api.jobs.validation import name_in
+from dkronpy.api.runs.explain_words import join_with_and
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import Job
@@ -36,16 +35,16 @@ from dkronpy.features.alerts.store.channels import Channels
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.storage.catalog.writers.secrets import Unusable
 
-_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
-"""The fields that decide who is told about a job. Its name does, too."""
+_ROUTING_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
+"""The fields that decide who is notified about a job, besides its name."""
 _DRAFT_EXTRAS: Final = {"name": NULLABLE_STRING, "notify": schema_ref("NotifyFields")}
-_DraftBody = Annotated[JsonObject, InBody(Job, required=True, only=_FIELDS, adjust=_DRAFT_EXTRAS)]
-_EVENTS: Final = {
+_DraftBody = Annotated[JsonObject, InBody(Job, required=True, only=_ROUTING_FIELDS, adjust=_DRAFT_EXTRAS)]
+_EVENT_WORDS: Final = {
     Event.FAILURE: "when it fails",
     Event.RECOVERY: "when it works again",
     Event.UNUSUAL: "when a run looks unusual",
 }
-_REPORTS: Final = {"mail": "the owner by mail", "webhook": "a web hook", "cronitor": "Cronitor"}
+_REPORT_WORDS: Final = {"mail": "the owner by mail", "webhook": "a web hook", "cronitor": "Cronitor"}
 _Chooser = Literal["job", "rule", "default", "receives"]
 
 
@@ -62,7 +61,7 @@ class RecipientShape(msgspec.Struct, frozen=True):
 
 
 class RecipientsShape(msgspec.Struct, frozen=True):
-    """Who is told about a job."""
+    """Who is notified about a job."""
 
     description: str
     """In words, such as `ops and the owner, when it fails and when it works again`."""
@@ -70,18 +69,18 @@ class RecipientsShape(msgspec.Struct, frozen=True):
     """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. With `receives`, it only has
     those that receive all jobs of its level."""
     recipients: list[RecipientShape]
-    reports: list[Annotated[str, one_of(*_REPORTS)]]
+    reports: list[Annotated[str, one_of(*_REPORT_WORDS)]]
     """What the servers' settings send after every run."""
 
 
-class _Channels(NamedTuple):
-    """The channels by name, and what the answers show of each."""
+class _VisibleChannels(NamedTuple):
+    """The channels by name, and each channel as responses show it."""
 
     channels: dict[str, Channel]
     recipients: dict[str, RecipientShape]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class RecipientRoutes(ContextResource, tag="notifications"):
     _writer: Channels
     _reports: Callable[[Settings, Job], Iterable[str]]
@@ -89,52 +88,51 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 
     @route("GET /v1/jobs/{job}/recipients", Need.VIEW)
     async def recipients(self, request: web.Request, stored: ExistingJob) -> RecipientsShape:
-        """Who is told about a job, and of what. Returns the channels that the server would choose now."""
-        return self._shape(stored.value, self._channels(request))
+        """Who is notified about a job, and of what. Returns the channels that the server would choose now."""
+        return self._describe(stored.value, self._find_channels(request))
 
     @route("GET /v1/recipients", Need.VIEW)
     async def recipients_of_jobs(
-        self, request: web.Request, names: Annotated[JobNames, Named("job")]
+        self, request: web.Request, names: Annotated[JobNames, Alias("job")]
     ) -> dict[str, RecipientsShape]:
-        """Who is told about each of several jobs.
-
-        200: By job."""
+        """Who is notified about each of several jobs, by job."""
         jobs = {name: find_job(self._mirror, name) for name in names}
-        channels, visibility = self._channels(request), self._context.visibility(request)
+        channels, visibility = self._find_channels(request), self._context.visibility(request)
         return {
-            name: self._shape(job.value, channels)
+            name: self._describe(job.value, channels)
             for name, job in jobs.items()
             if job and visibility.sees(job.value.name)
         }
 
     @route("POST /v1/notifications/preview", Need.VIEW)
     async def preview_recipients(self, request: web.Request, body: _DraftBody) -> RecipientsShape:
-        """Who would be told about a job, without creating it.
+        """Who would be notified about a job, without creating it.
 
         body: The fields of a job that decide who is told. Others are ignored.
         200: The channels that the server would choose now."""
-        draft = {field: body[field] for field in _FIELDS if field in body}
+        draft = {field: body[field] for field in _ROUTING_FIELDS if field in body}
         job = validated(Job, {**draft, "name": "preview"})
         job = replace(job, name=name_in(body) or "")
-        return self._shape(job, self._channels(request, draft=job))
+        return self._describe(job, self._find_channels(request, draft=job))
 
-    def _channels(self, request: web.Request, draft: Job | None = None) -> _Channels:
-        """Of a hidden channel, the caller only learns that it hears of their job. So a `draft` only reaches one that is
-        a default channel, that receives all jobs of a level, or that hears of the stored job."""
+    def _find_channels(self, request: web.Request, draft: Job | None = None) -> _VisibleChannels:
+        """Return the channels that may be notified. A caller may only learn of a hidden channel that it is notified
+        about their job. So for an unsaved `draft`, a hidden channel only counts if it is a default, receives all jobs
+        of a level, or is notified about the stored job."""
         visibility = self._context.visibility(request)
-        surroundings = AlertSurroundings(self._context, visibility)
+        scope = AlertSurroundings(self._context, visibility)
         records = dict(sorted((name, stored.value) for name, stored in self._mirror.table(CHANNELS).items()))
-        channels = {name: surroundings.seen_channel(record.channel) for name, record in records.items()}
+        channels = {name: scope.seen_channel(record.channel) for name, record in records.items()}
         if draft is not None:
             stored = visibility.jobs.get(draft.name)
-            told = () if stored is None else recipients(stored.value, channels)
+            notified = () if stored is None else recipients(stored.value, channels)
             channels = {
                 name: channel
                 for name, channel in channels.items()
-                if surroundings.sees_channel(name) or channel.default or channel.receives or name in told
+                if scope.sees_channel(name) or channel.default or channel.receives or name in notified
             }
-        shapes = {name: self._recipient(name, records[name], seen=surroundings.sees_channel(name)) for name in channels}
-        return _Channels(channels, shapes)
+        shapes = {name: self._recipient(name, records[name], seen=scope.sees_channel(name)) for name in channels}
+        return _VisibleChannels(channels, shapes)
 
     def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientShape:
         if not seen:
@@ -142,20 +140,22 @@ class RecipientRoutes(ContextResource, tag="notifications"):
         fault = channel_fault(name, record, self._writer, self._settings())
         return RecipientShape(name, record.channel.kind, record.channel.target, fault)
 
-    def _shape(self, job: Job, known: _Channels) -> RecipientsShape:
+    def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsShape:
         channels = known.channels
         names = recipients(job, channels) if job.notify.on else []
-        told = [
+        notified = [
             RecipientShape(name, "mail", job.owner_email, self._owner_fault(job))
             if name == OWNER
             else known.recipients[name]
             for name in names
         ]
         reports = list(self._reports(self._settings(), job))
-        return RecipientsShape(_description(job, channels, told, reports), _chosen_by(job, channels), told, reports)
+        return RecipientsShape(
+            _summarize(job, channels, notified, reports), _chosen_by(job, channels), notified, reports
+        )
 
     def _owner_fault(self, job: Job) -> str:
-        """Return why the job's owner can't get mail; an empty text if nothing speaks against it."""
+        """Return why the job's owner can't get mail; an empty text if no problem is known."""
         services = self._services
         try:
             owner_channel(job.owner_email, services.mirror.table(CHANNELS), self._writer.opened, services.settings())
@@ -172,54 +172,53 @@ def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     return "receives" if not defaults(channels) and recipients(job, channels) else "default"
 
 
-def _description(
+def _summarize(
     job: Job, channels: Mapping[str, Channel], shapes: Sequence[RecipientShape], reports: Sequence[str]
 ) -> str:
-    """Say in one line who is told, and of what."""
-    told = [shape.channel for shape in shapes]
+    """Say in one line who is notified, and of which events."""
+    notified = [shape.channel for shape in shapes]
     parts: list[str] = []
-    if told:
-        events = _EVENTS | {Event.FAILURE: _failure(job.notify)}
+    if notified:
+        events = _EVENT_WORDS | {Event.FAILURE: _describe_threshold(job.notify)}
         urgently = " urgently" if job.notify.level is Urgency.URGENT else ""
-        when = _listed([words for event, words in events.items() if event in job.notify.on])
-        parts.append(f"{_people(told)}{urgently}, {when}")
-    if told and Event.FAILURE in job.notify.on:
-        escalations = (job.notify.escalate, *(channels[name].escalate for name in told if name != OWNER))
+        when = join_with_and([words for event, words in events.items() if event in job.notify.on])
+        parts.append(f"{_list_receivers(notified)}{urgently}, {when}")
+    if notified and Event.FAILURE in job.notify.on:
+        escalations = (job.notify.escalate, *(channels[name].escalate for name in notified if name != OWNER))
         parts += (
-            f"{_people(others)}, if nobody takes the failure within {span(escalation.after)}"
+            f"{_list_receivers(others)}, if nobody takes the failure within {span(escalation.after)}"
             for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
             if (others := reachable(job, escalation.to, channels))
         )
-    if told:
-        parts += _stand_ins(job, channels, [shape.channel for shape in shapes if shape.fault])
+    if notified:
+        parts += _describe_fallbacks(job, channels, [shape.channel for shape in shapes if shape.fault])
     if reports:
-        parts.append(f"{_listed([_REPORTS[report] for report in reports])}, after every run")
-    return "; ".join(parts) or f"nobody: {_listed(list(_reasons(job, channels)))}"
+        parts.append(f"{join_with_and([_REPORT_WORDS[report] for report in reports])}, after every run")
+    return "; ".join(parts) or f"nobody: {join_with_and(list(_explain_no_recipients(job, channels)))}"
 
 
-def _failure(notify: Notify) -> str:
+def _describe_threshold(notify: Notify) -> str:
     if notify.failures > 1:
         return f"when it fails {notify.failures} times in a row"
-    return f"when it has been broken for {span(notify.patience)}" if notify.patience else _EVENTS[Event.FAILURE]
+    return f"when it has been broken for {span(notify.patience)}" if notify.patience else _EVENT_WORDS[Event.FAILURE]
 
 
-def _stand_ins(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:
-    """Say which of the job's receivers can't be told, and who is told in their place."""
+def _describe_fallbacks(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:
+    """Say which of the job's receivers can't be notified, and who is notified in their place."""
     reasons = [*missing(job, job.notify.channels, channels).values()]
     others = [name for name in defaults(channels) if name not in faulty]
     if faulty and others:
-        reasons.append(f"{_people(faulty)} can't be reached")
+        reasons.append(f"{_list_receivers(faulty)} can't be reached")
     if reasons:
-        instead = f", so {_people(others)} {'stands' if len(others) == 1 else 'stand'} in" if others else ""
-        yield _listed(reasons) + instead
+        instead = f", so {_list_receivers(others)} {'stands' if len(others) == 1 else 'stand'} in" if others else ""
+        yield join_with_and(reasons) + instead
 
 
-def _people(channels: Sequence[str]) -> str:
-    return _listed(["the owner" if name == OWNER else name for name in channels])
+def _list_receivers(channels: Sequence[str]) -> str:
+    return join_with_and(["the owner" if name == OWNER else name for name in channels])
 
 
-def _reasons(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
-    """Say why nobody is told about the job."""
+def _explain_no_recipients(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
     names = job.notify.to
     if not job.notify.on:
         yield "the job has no events to report"
@@ -229,8 +228,3 @@ def _reasons(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
         yield "notifications are off for this job"
     else:
         yield from missing(job, names, channels).values()
-
-
-def _listed(words: Sequence[str]) -> str:
-    """Join words with commas, and the last two with `and`."""
-    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))

@@ -1,4 +1,4 @@
-"""The routes of silences, and those with which people take a failure."""
+"""The routes of silences, which hold back notifications, and of acknowledgements, which are silences of one failure."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.names import is_named
 from dkronpy.core.model.records import Deed
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.model.silence import Silence, SilenceSpec, TakeSpec
@@ -32,23 +33,23 @@ from dkronpy.storage.catalog.mirror import Change, Mirror
 
 
 class SilenceCache:
-    """Keeps the silences that apply now. `now` returns ns since the epoch."""
+    """Caches the silences that apply now, until a silence changes, begins or ends."""
 
-    def __init__(self, mirror: Mirror, now: Callable[[], int]) -> None:
+    def __init__(self, mirror: Mirror, now: Callable[[], TimeNs]) -> None:
         self._mirror = mirror
         self._now = now
         self._active: ActiveSilences | None = None
-        self._since = 0
-        """When (ns) they were found. A clock that was ahead may be corrected to an earlier time."""
-        mirror.subscribe(self._changed, SILENCES, mirror.keys.zone)
+        self._computed_at = 0
+        """The cache is not valid before this time, because a clock that was ahead may be set back."""
+        mirror.subscribe(self._on_change, SILENCES, mirror.keys.zone)
 
     def get(self) -> ActiveSilences:
         now = self._now()
-        if self._active is None or not self._since <= now < (self._active.until or NEVER):
-            self._active, self._since = ActiveSilences(self._mirror.table(SILENCES), now), now
+        if self._active is None or not self._computed_at <= now < (self._active.until or NEVER):
+            self._active, self._computed_at = ActiveSilences(self._mirror.table(SILENCES), now), now
         return self._active
 
-    def _changed(self, _: Sequence[Change]) -> None:
+    def _on_change(self, _: Sequence[Change]) -> None:
         self._active = None
 
 
@@ -89,8 +90,8 @@ class SilenceShape(msgspec.Struct, frozen=True):
     next_window_at: Timestamp | None
 
 
-def silence_shape(id: str, silence: Silence, surroundings: AlertSurroundings, now: int) -> SilenceShape:
-    until, seen = silent_until(silence, now), surroundings.seen_part(silence)
+def silence_shape(id: str, silence: Silence, scope: AlertSurroundings, now: TimeNs) -> SilenceShape:
+    until, seen = silent_until(silence, now), scope.seen_part(silence)
     return SilenceShape(
         id=id,
         jobs=seen.jobs,
@@ -111,12 +112,12 @@ def silence_shape(id: str, silence: Silence, surroundings: AlertSurroundings, no
 
 
 def silence_shapes(context: Context, silences: Silences, visibility: Visibility, job: str = "") -> list[SilenceShape]:
-    """Return the silences that are not over and that somebody may see. With `job`, only those that name it."""
-    now, surroundings = context.services.now(), AlertSurroundings(context, visibility)
+    """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
+    now, scope = context.services.now(), AlertSurroundings(context, visibility)
     return [
-        silence_shape(id, silence, surroundings, now)
+        silence_shape(id, silence, scope, now)
         for id, silence in silences.current().items()
-        if surroundings.sees_silence(silence) and (not job or is_named(job, silence.jobs))
+        if scope.sees_silence(silence) and (not job or is_named(job, silence.jobs))
     ]
 
 
@@ -129,15 +130,15 @@ _SilenceBody = Annotated[SilenceSpec, InBody(required=True, strict=True, adjust=
 _AcknowledgeBody = Annotated[TakeSpec, InBody(strict=True)]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class SilenceRoutes(ContextResource, tag="notifications"):
     _silences: Silences
 
-    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._mirror.table(SILENCES).get(deed.id)
-        if stored is None or not self._surroundings(request).sees_silence(stored.value):
-            raise gone(f"silence {deed.id}")
-        return self._answer(request, deed.id, stored.value, status=201)
+    def _replay_creation(self, request: web.Request, replayed: Deed) -> web.Response:
+        stored = self._mirror.table(SILENCES).get(replayed.id)
+        if stored is None or not self._scope(request).sees_silence(stored.value):
+            raise gone(f"silence {replayed.id}")
+        return self._respond(request, replayed.id, stored.value, status=201)
 
     @route("GET /v1/silences", Need.VIEW, errors=[404])
     async def silences(self, request: web.Request, job: QueryText) -> list[SilenceShape]:
@@ -151,7 +152,7 @@ class SilenceRoutes(ContextResource, tag="notifications"):
             raise no_job(job)
         return silence_shapes(self._context, self._silences, visibility, name)
 
-    @route("POST /v1/silences", Need.RUN, status=201, errors=[409], replay=_created_again)
+    @route("POST /v1/silences", Need.RUN, status=201, errors=[409], replay=_replay_creation)
     async def create_silence(self, request: web.Request, spec: _SilenceBody) -> JsonResponse[SilenceShape]:
         """Hold back the messages for which every given condition holds. Runs and checks go on.
 
@@ -169,13 +170,13 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         windows: The times when it applies, for a maintenance window. Their default time zone is the cluster's."""
         spec = _drop_chosen_name(request, spec)
         visibility = self._context.visibility(request)
-        names = (here if visibility.sees(here := job_name(self._mirror, name)) else name for name in spec.jobs)
+        names = (current if visibility.sees(current := job_name(self._mirror, name)) else name for name in spec.jobs)
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
         _check_jobs(request, self._mirror, known)
-        sees_channel = self._surroundings(request).sees_channel
+        sees_channel = self._scope(request).sees_channel
         id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees, sees_channel=sees_channel)
-        return self._answer(request, id, silence, status=201)
+        return self._respond(request, id, silence, status=201)
 
     @route("DELETE /v1/silences/{silence}", Need.RUN, errors=[409, 503, 507])
     async def delete_silence(self, request: web.Request, id: PathText) -> JsonResponse[SilenceShape]:
@@ -183,13 +184,13 @@ class SilenceRoutes(ContextResource, tag="notifications"):
 
         silence: The silence's id."""
         stored = self._mirror.table(SILENCES).get(id)
-        if stored is None or not self._surroundings(request).sees_silence(stored.value):
+        if stored is None or not self._scope(request).sees_silence(stored.value):
             raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
         _check_jobs(request, self._mirror, stored.value.jobs or "*")
         await self._silences.delete(id, by=by(request))
-        return self._answer(request, id, stored.value)
+        return self._respond(request, id, stored.value)
 
-    @route("POST /v1/jobs/{job}/acknowledgement", Need.RUN, status=201, errors=[409], replay=_created_again)
+    @route("POST /v1/jobs/{job}/acknowledgement", Need.RUN, status=201, errors=[409], replay=_replay_creation)
     async def acknowledge(
         self, request: web.Request, name: JobName, spec: _AcknowledgeBody
     ) -> JsonResponse[SilenceShape]:
@@ -201,7 +202,7 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         to: The name of the colleague who gets it. By default, the caller does.
         201: The silence that says who has taken it."""
         id, silence = await self._silences.take(name, _drop_chosen_name(request, spec), by=by(request))
-        return self._answer(request, id, silence, status=201)
+        return self._respond(request, id, silence, status=201)
 
     @route("DELETE /v1/jobs/{job}/acknowledgement", Need.RUN, errors=[409, 503, 507])
     async def unacknowledge(self, request: web.Request, name: JobName) -> JsonResponse[SilenceShape]:
@@ -210,14 +211,16 @@ class SilenceRoutes(ContextResource, tag="notifications"):
         for id, silence in silences_of(self._mirror, name).items():
             if silence.taken:
                 await self._silences.delete(id, by=by(request))
-                return self._answer(request, id, silence)
+                return self._respond(request, id, silence)
         raise Problem(404, f"nobody has taken a failure of job {name!r}")
 
-    def _surroundings(self, request: web.Request) -> AlertSurroundings:
+    def _scope(self, request: web.Request) -> AlertSurroundings:
         return AlertSurroundings(self._context, self._context.visibility(request))
 
-    def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> JsonResponse[SilenceShape]:
-        shape = silence_shape(id, silence, self._surroundings(request), self._now())
+    def _respond(
+        self, request: web.Request, id: str, silence: Silence, status: int = 200
+    ) -> JsonResponse[SilenceShape]:
+        shape = silence_shape(id, silence, self._scope(request), self._now())
         return answer(request, shape, status=status)
 
 
@@ -227,7 +230,7 @@ def _drop_chosen_name(request: web.Request, spec: _Spec) -> _Spec:
 
 
 def _check_jobs(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
-    """Raise Problem 403 unless the caller may run every job that these names and patterns could ever stand for."""
+    """Raise HttpError 403 unless the caller may run every job that these names and patterns could ever stand for."""
     access = caller(request).access
     for name in jobs:
         stored = mirror.jobs.get(name)

@@ -1,4 +1,4 @@
-"""What a caller may see of channels and silences."""
+"""Hides the channels, silences and warnings that a caller's roles don't cover."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.storage.catalog.job_names import state_of
 
-_NAME: Final = re.compile(r"\w(?:[\w.-]*\w)?")
+_NAME_PATTERN: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 
 
 class AlertSurroundings(Surroundings):
-    """Also knows the records of channels and silences."""
+    """One caller's view of channels and silences, for one response."""
 
     def __init__(self, context: Context, visibility: Visibility) -> None:
         super().__init__(visibility, context.services.mirror, context.services.cluster.members, context.attracted)
 
     def seen_channel(self, channel: Channel) -> Channel:
-        """Return a channel without the hidden ones to which it escalates."""
+        """Return a channel whose escalation names no hidden channels."""
         if channel.escalate is None:
             return channel
         others = tuple(filter(self.sees_channel, channel.escalate.to))
@@ -36,21 +36,21 @@ class AlertSurroundings(Surroundings):
 
     def may_read(self, text: str) -> bool:
         """Whether a text about the cluster, such as a warning, names no node or channel that is hidden."""
-        return self._unlimited or self._hidden.isdisjoint(_NAME.findall(text))
+        return self._unlimited or self._hidden_names.isdisjoint(_NAME_PATTERN.findall(text))
 
     @cached_property
-    def _hidden(self) -> set[str]:
+    def _hidden_names(self) -> set[str]:
         nodes = {member.name for member in self._members()} - {member.name for member in self.members}
         return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
 
     def sees_silence(self, silence: Silence) -> bool:
-        """Whether each condition of a silence can concern the caller."""
+        """Whether the caller sees at least one name in each of the silence's lists: jobs, nodes and channels."""
         seen = self.seen_part(silence)
         return all(getattr(seen, field) or not getattr(silence, field) for field in ("jobs", "nodes", "channels"))
 
     def seen_part(self, silence: Silence) -> Silence:
-        """Return a silence without the names that the caller may not see. If it only names their jobs, they may have
-        written it, so it keeps its hosts and channels."""
+        """Return a silence without the names that the caller may not see. If it names only visible jobs, the caller may
+        have written it, so it keeps all its nodes and channels."""
         if self._unlimited:
             return silence
         jobs = tuple(filter(self._visibility.sees_any, silence.jobs))

@@ -1,4 +1,5 @@
-"""/v1/untagged: where jobs without tags run when a cluster of one node grows."""
+"""/v1/untagged: a job without tags runs on every node, so it begins to run several times when a second node joins.
+These routes list such jobs, and let an administrator choose between `one` node and `all` nodes."""
 
 from __future__ import annotations
 
@@ -32,8 +33,7 @@ from dkronpy.features.alerts.store.alarms import Alarms
 from dkronpy.storage.catalog.writing import JobNotFound
 
 MOST_CHANGED: Final = 500
-"""The most jobs that one request changes."""
-_AT_ONCE: Final = 25
+_MAX_CONCURRENT_WRITES: Final = 25
 _ChoiceBody = Annotated[UntaggedRequest, InBody(required=True, strict=True)]
 
 
@@ -66,7 +66,7 @@ class UntaggedChoiceShape(msgspec.Struct, frozen=True):
     """Whether there are too many jobs for one request, so that it has to be repeated."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class UntaggedRoutes(ContextResource, tag="cluster"):
     _alarms: Alarms
 
@@ -75,7 +75,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         """The jobs that run more than once when a cluster of one node grows, because they have no tags. Sorted by
         name."""
         nodes = nodes_of(self._cluster)
-        jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._to_decide()]
+        jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._undecided_jobs()]
         return UntaggedShape([node.name for node in nodes if node.alive], jobs)
 
     @route("POST /v1/untagged", Need.ADMIN, errors=[404, 409, 503, 507])
@@ -86,43 +86,43 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         jobs: With `one`, change only these jobs. They may be any without tags.
         200: What was done. Repeat the request while `more` is true."""
         if body.run_on is Placement.ONE:
-            return await self._run_once(body.jobs, by(request))
+            return await self._limit_to_one_node(body.jobs, by(request))
         if body.jobs:
             raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
-        jobs = self._to_decide()
+        jobs = self._undecided_jobs()
         if jobs:
             await self._alarms.accept_untagged(max(job.created for job in jobs), by=by(request))
         await self._alarms.end(ALARM, "Jobs without tags are meant to run on every node.")
         return UntaggedChoiceShape([job.name for job in jobs], [], more=False)
 
-    def _to_decide(self) -> list[Job]:
-        """Return the jobs that a choice is about, by name."""
+    def _undecided_jobs(self) -> list[Job]:
+        """Return the jobs without tags for which nobody has chosen yet, sorted by name."""
         jobs = (job.value for job in self._context.job_json.jobs())
         if is_alone(nodes_of(self._cluster)):
             return [*filter(is_untagged, jobs)]
         growth = self._mirror.get(GROWTH, None)
         return (Growth() if growth is None else growth.value).undecided(jobs)
 
-    async def _run_once(self, named: Sequence[str], who: str) -> UntaggedChoiceShape:
-        """Give tags to the named jobs that have none, or else to all that a choice is about."""
+    async def _limit_to_one_node(self, named: Sequence[str], author: str) -> UntaggedChoiceShape:
+        """Tag the `named` jobs, or else all undecided jobs, so that each runs on one server."""
         nodes = nodes_of(self._cluster)
-        jobs = [self._context.job(name).value for name in dict.fromkeys(named)] or self._to_decide()
+        jobs = [self._context.job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
         obstacles = {job.name: obstacle(job, nodes) for job in jobs if is_untagged(job)}
         names = [name for name, why in obstacles.items() if not why]
         changed: list[str] = []
-        for start in range(0, min(len(names), MOST_CHANGED), _AT_ONCE):
-            part = names[start : start + _AT_ONCE]
-            changed += filter(None, await asyncio.gather(*(self._tag(name, who) for name in part)))
-        if not multiplied(self._to_decide(), nodes):
+        for start in range(0, min(len(names), MOST_CHANGED), _MAX_CONCURRENT_WRITES):
+            part = names[start : start + _MAX_CONCURRENT_WRITES]
+            changed += filter(None, await asyncio.gather(*(self._tag(name, author) for name in part)))
+        if not multiplied(self._undecided_jobs(), nodes):
             await self._alarms.end(ALARM)
         unchanged = [UntaggedJobShape(name, why) for name, why in obstacles.items() if why]
         return UntaggedChoiceShape(changed, unchanged, more=len(names) > MOST_CHANGED)
 
-    async def _tag(self, name: str, who: str) -> str | None:
-        """Return the job's name, or None if it has been deleted meanwhile."""
+    async def _tag(self, name: str, author: str) -> str | None:
+        """Tag a job unless it has tags by now. Return its name, or None if it has been deleted meanwhile."""
         try:
             await self._catalog.jobs.change(
-                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER), by=who
+                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER), by=author
             )
         except JobNotFound:
             return None

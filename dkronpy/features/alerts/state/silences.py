@@ -1,20 +1,22 @@
-"""When silences and quiet times apply."""
+"""Computes when silences and the quiet times of channels apply. Both hold back notifications."""
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.names import is_named
 from dkronpy.core.planner.timing.exclusions import blackout_spans
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.spans import Spans
 from dkronpy.core.schedule.zones import Zone, default_zone
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.silence import Silence
 
 
-def silent_until(silence: Silence, now: int) -> int | None:
-    """Return until when (ns) a silence applies without a break; 0 if only a success ends it, and None if it doesn't
+def silent_until(silence: Silence, now: TimeNs) -> TimeNs | None:
+    """Return until when a silence applies without a break; 0 if only a success ends it, and None if it doesn't
     apply now."""
     if silence.until is not None and silence.until <= now:
         return None
@@ -24,31 +26,47 @@ def silent_until(silence: Silence, now: int) -> int | None:
     return min(end, silence.until or end) if end else None
 
 
-def next_window(silence: Silence, now: int) -> int | None:
-    """Return when (ns) the next window of a silence begins; None if none does."""
+def next_window(silence: Silence, now: TimeNs) -> TimeNs | None:
+    """Return when the next window of a silence begins; None if none does."""
     first = next_quiet(silence.windows, now)
     return first if first is not None and (silence.until is None or first < silence.until) else None
 
 
-def is_over(silence: Silence, now: int) -> bool:
+def is_over(silence: Silence, now: TimeNs) -> bool:
     """Return whether a silence will never apply again."""
     return silent_until(silence, now) is None and next_window(silence, now) is None
 
 
-def silencing(silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: int) -> Silence | None:
-    """Return a silence that holds back a message now. The arguments are those of `Silence.covers`."""
+class SilenceIndex:
+    """Finds the few silences that may cover a job or an alarm, so that not all of them have to be tested."""
+
+    def __init__(self, silences: Mapping[str, Silence]) -> None:
+        self._by_job: dict[str, dict[str, Silence]] = {}
+        for id, silence in sorted(silences.items(), key=lambda item: not item[1].taken):
+            self._by_job.setdefault(silence.job, {})[id] = silence
+        self._general = self._by_job.pop("", {})
+        self._patterns = tuple({pattern for silence in self._general.values() for pattern in silence.jobs or "*"})
+
+    def candidates(self, name: str) -> dict[str, Silence]:
+        """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
+        own = self._by_job.get(name, {})
+        return own | self._general if self._general and is_named(name, self._patterns) else own
+
+
+def silencing(silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: TimeNs) -> Silence | None:
+    """Return a silence that holds back a message about this job, these nodes and this channel now."""
     return next(
         (one for one in silences if one.covers(job, nodes, channel) and silent_until(one, now) is not None), None
     )
 
 
-def quiet_until(times: tuple[Blackout, ...], now: int) -> int:
-    """Return when (ns) the current one of these times ends; 0 if there is none now."""
+def quiet_until(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs:
+    """Return when the current quiet time ends; 0 if there is none now."""
     return max((until for span in _spans(times, default_zone()) if (until := span.until(now)) is not None), default=0)
 
 
-def next_quiet(times: tuple[Blackout, ...], now: int) -> int | None:
-    """Return when (ns) the next one of these times begins; None if none does."""
+def next_quiet(times: tuple[Blackout, ...], now: TimeNs) -> TimeNs | None:
+    """Return when the next quiet time begins; None if none does."""
     return min(
         (start for span in _spans(times, default_zone()) if (start := span.change(now)) is not None), default=None
     )
@@ -56,7 +74,8 @@ def next_quiet(times: tuple[Blackout, ...], now: int) -> int | None:
 
 @functools.lru_cache(maxsize=1024)
 def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[Spans, ...]:
-    """Return the spans of the times, which are cached for each default zone."""
+    """Return the periods of the quiet times. The default zone is only an argument so that it is part of the cache
+    key."""
     try:
         return blackout_spans(times, "")
     except ScheduleError:  # checked when it was written, perhaps by a newer version

@@ -1,4 +1,4 @@
-"""Writes silences, and signs the links with which people take a failure."""
+"""Writes silences, which hold back notifications, and signs the links with which users acknowledge a job's failure."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from pydantic import TypeAdapter, ValidationError
 from dkronpy.core.model.auth.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
 from dkronpy.core.model.auth.credentials import TakeLink
 from dkronpy.core.model.job import JobState
-from dkronpy.core.model.names import is_named
 from dkronpy.core.model.outage import OWNER
 from dkronpy.core.model.records import Deed
 from dkronpy.core.planner.teams import Teams
@@ -24,10 +23,10 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import DAY
+from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES, channels_of, jobs_of
 from dkronpy.features.alerts.model.silence import Silence, SilenceSpec, TakeSpec
-from dkronpy.features.alerts.state.silences import is_over, next_window, silent_until
+from dkronpy.features.alerts.state.silences import SilenceIndex, is_over, next_window, silent_until
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
@@ -35,11 +34,11 @@ from dkronpy.storage.catalog.writers.requests import LinkExpired, LinkNotFound, 
 from dkronpy.storage.catalog.writing import JobError, JobNotFound, NotBroken, Writer, guard
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
 
-# ---- Which jobs are in trouble, and which are silenced.
+# ---- Which jobs are failing, and which are silenced.
 
 
-def trouble_since(state: JobState) -> int | None:
-    """Return since when (ns) a job flaps or is broken; None if it does neither."""
+def trouble_since(state: JobState) -> TimeNs | None:
+    """Return since when a job flaps or is broken; None if it does neither."""
     times = [state.flapping.since] if state.flapping is not None and state.flaps else []
     if state.outage is not None and not state.outage.ended:
         times.append(state.outage.since)
@@ -52,48 +51,44 @@ def silences_of(mirror: Mirror, job: str) -> dict[str, Silence]:
 
 
 class ActiveSilences:
-    """The silences that hold back the messages to all channels at the time `now` (ns)."""
+    """The silences that hold back the messages to all channels at the time `now`."""
 
-    def __init__(self, silences: Mapping[str, Versioned[Silence]], now: int) -> None:
-        self._of_job: dict[str, dict[str, Silence]] = {}
-        self._others: dict[str, Silence] = {}
-        changes: list[int | None] = []
-        for id, stored in sorted(silences.items(), key=lambda item: (not item[1].value.taken, item[0])):
+    def __init__(self, silences: Mapping[str, Versioned[Silence]], now: TimeNs) -> None:
+        active: dict[str, Silence] = {}
+        changes: list[TimeNs | None] = []
+        for id, stored in sorted(silences.items()):
             silence = stored.value
             until = silent_until(silence, now)
             changes.append(next_window(silence, now) if until is None else until)
             if until is not None and (not silence.channels or "*" in silence.channels):
-                (self._of_job.setdefault(silence.job, {}) if silence.job else self._others)[id] = silence
-        self._patterns = tuple({pattern for silence in self._others.values() for pattern in silence.jobs or "*"})
+                active[id] = silence
+        self._index = SilenceIndex(active)
         self.until = min(filter(None, changes), default=None)
-        """When (ns) one of the silences begins or ends next."""
+        """When one of the silences begins or ends next."""
 
     def of(self, job: str, state: JobState) -> str:
-        """Return the id of a silence that covers a job, a taken one first; "" if none does."""
-        if not (self._others or job in self._of_job):  # true for most jobs
+        """Return the id of a silence that covers a job, preferably an acknowledgement; "" if none does."""
+        if not (candidates := self._index.candidates(job)):  # true for most jobs
             return ""
         outage = state.outage
         nodes = () if outage is None or outage.ended else outage.where
-        candidates = self._of_job.get(job, {}) | (self._others if is_named(job, self._patterns) else {})
         return next((id for id, silence in candidates.items() if silence.covers(job, nodes, "")), "")
 
     def taker(self, job: str) -> Silence | None:
-        """Return the silence with which somebody has taken a job's failure."""
-        return next((silence for silence in self._of_job.get(job, {}).values() if silence.taken), None)
+        """Return the silence with which a user has acknowledged the job's failure."""
+        return next((silence for silence in self._index.candidates(job).values() if silence.taken), None)
 
 
 # ---- Creating and ending silences.
 
 MAX_SILENCES: Final = 1000
-"""The most silences of one team."""
 MAX_OF_JOB: Final = 20
-"""The most silences that name only the same job."""
 LINK_DAYS: Final = 7
 """For at least how many days the link in a message works."""
 
 
 class Silences(Writer):
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], links: Links) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], TimeNs], links: Links) -> None:
         super().__init__(store, mirror, now)
         self._links = links
 
@@ -114,19 +109,19 @@ class Silences(Writer):
         """Store a silence, and return it with its id. Jobs and channels that the author doesn't see look as if they
         didn't exist. Raises SpecError, and JobError if there are too many."""
 
-        def make(now: int) -> Silence:
+        def make(now: TimeNs) -> Silence:
             silence = spec.silence(now, by, self._mirror.outages)
-            if errors := [*self._unknown(silence, sees, sees_channel), *_bad_times(silence, now)]:
+            if errors := [*self._unknown_name_errors(silence, sees, sees_channel), *_time_errors(silence, now)]:
                 raise SpecError(errors)
             return silence
 
         return await self._add(make, by)
 
     async def take(self, job: str, spec: TakeSpec, *, by: str) -> tuple[str, Silence]:
-        """Take a job's failure, also from or for somebody else. Raises JobNotFound, NotBroken, and JobError if there
-        are too many silences."""
+        """Acknowledge a job's failure, replacing any earlier acknowledgement. Raises a JobError if the job does not
+        exist or is not broken, or if there are too many silences."""
 
-        def make(now: int) -> Silence:
+        def make(now: TimeNs) -> Silence:
             if job not in self._mirror.jobs:
                 raise JobNotFound(job)
             if trouble_since(state_of(self._mirror, job)) is None:
@@ -141,42 +136,42 @@ class Silences(Writer):
 
         def audit(old: Silence | None, _: None) -> Put:
             assert old is not None, "only a change is audited"
-            return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summary(old), old={"id": id})
+            return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summarize(old), old={"id": id})
 
         old, _ = await self._update(SILENCES, id, lambda _: None, audit)
         return old
 
-    async def _add(self, make: Callable[[int], Silence], by: str) -> tuple[str, Silence]:
-        """Store what `make` returns for the time (ns). The commit rewrites `lineage`, so that neither the deletion of
-        its job nor somebody else who takes the failure overlooks it."""
+    async def _add(self, make: Callable[[TimeNs], Silence], by: str) -> tuple[str, Silence]:
+        """Store the silence that `make` returns for the current time. The commit checks and rewrites the key `lineage`,
+        so it conflicts with a concurrent deletion of the job and with a concurrent acknowledgement."""
         keys, mirror = self._keys, self._mirror
         while True:
             guards = [await self._lineage()]
             silence = make(self._now())
             job, id = silence.job, secrets.token_hex(4)
-            same = silences_of(mirror, job) if job else {}
-            replaced = [other for other, old in same.items() if old.taken and silence.taken]
-            if self._count_of_team(silence) - len(replaced) >= MAX_SILENCES:
+            of_job = silences_of(mirror, job) if job else {}
+            replaced = [other for other, old in of_job.items() if old.taken and silence.taken]
+            if self._count_team_silences(silence) - len(replaced) >= MAX_SILENCES:
                 raise JobError("", f"there are {MAX_SILENCES} silences already: end some, or use patterns such as db-*")
-            if len(same) - len(replaced) >= MAX_OF_JOB:
+            if len(of_job) - len(replaced) >= MAX_OF_JOB:
                 raise JobError("jobs", f"job {job!r} has {MAX_OF_JOB} silences already: end some")
             guards.append(Guard(keys.of(SILENCES)(id), 0))
-            # As long as one of its jobs and one of its channels exist, their deletion takes the silence along.
+            # One of its jobs and one of its channels must still exist, or nothing would delete the silence with them.
             guards += [guard(keys.job(name), mirror.jobs[name]) for name in jobs_of(silence)[:1]]
             guards += [guard(keys.of(CHANNELS)(name), mirror.get(CHANNELS, name)) for name in channels_of(silence)[:1]]
             action = Action.ACKNOWLEDGED if silence.taken else Action.CREATED
-            detail = _names(silence, by) + _summary(silence)
+            detail = _describe_authors(silence, by) + _summarize(silence)
             operations: list[Operation] = [
                 Put(keys.of(SILENCES)(id), encode(silence)),
                 *(Delete(keys.of(SILENCES)(other)) for other in replaced),
                 Put(keys.lineage, f"{silence.since} {job}".encode()),
-                self._audit(by, action, ObjectKind.SILENCE, job, detail=detail, new=_values(id, silence)),
+                self._audit(by, action, ObjectKind.SILENCE, job, detail=detail, new=_audit_values(id, silence)),
             ]
             if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, silence
 
-    def _count_of_team(self, silence: Silence) -> int:
-        """Return how many silences the team of this one has. A silence counts for the first job or pattern in it."""
+    def _count_team_silences(self, silence: Silence) -> int:
+        """Return the number of silences of this silence's team, which is the team of its first job or pattern."""
         mirror = self._mirror
         teams = Teams(stored.value for stored in mirror.roles.values())
 
@@ -186,7 +181,7 @@ class Silences(Writer):
 
         return Counter(team_of(stored.value) for stored in mirror.table(SILENCES).values())[team_of(silence)]
 
-    def _unknown(
+    def _unknown_name_errors(
         self, silence: Silence, sees: Callable[[str], bool], sees_channel: Callable[[str], bool]
     ) -> Iterator[tuple[str, str]]:
         """Yield an error for each job and channel that doesn't exist."""
@@ -199,17 +194,16 @@ class Silences(Writer):
 
     # ---- The links in messages. They are not stored: their signature covers all that they say.
 
-    async def take_path(self, job: str, since: int, channel: str) -> str:
-        """Return the path with which the readers of a channel can take the outage or flapping that began at `since`
-        (ns). It stays the same all day. Raises StoreError."""
+    async def take_path(self, job: str, since: TimeNs, channel: str) -> str:
+        """Return the path with which the readers of a channel can acknowledge the failure that began at `since`. The
+        path stays the same all day. Raises StoreError."""
         stored = self._mirror.link_secret
         secret = await self._links.secret() if stored is None else stored.value
         link = TakeLink(job, since, self._now() // DAY + LINK_DAYS, channel)
         return f"/take/{quote(job, safe='')}/{quote(link.token(secret), safe='')}"
 
     def opened(self, job: str, token: str) -> TakeLink:
-        """Return the link that a token stands for. Raises LinkNotFound, and LinkExpired if it can't be used any
-        more."""
+        """Return the link that a token stands for. Raises LinkNotFoundError or LinkExpiredError."""
         secret = self._mirror.link_secret
         link = None if secret is None else TakeLink.verified(secret.value, job, token)
         if link is None:
@@ -224,7 +218,7 @@ class Silences(Writer):
         return link
 
 
-def _bad_times(silence: Silence, now: int) -> Iterator[tuple[str, str]]:
+def _time_errors(silence: Silence, now: TimeNs) -> Iterator[tuple[str, str]]:
     """Yield an error if a silence would never apply."""
     try:
         blackout_spans(silence.windows, "")
@@ -240,7 +234,7 @@ def _bad_times(silence: Silence, now: int) -> Iterator[tuple[str, str]]:
 # ---- Silences in the audit log, which outlasts them.
 
 
-def _values(id: str, silence: Silence) -> FieldValues:
+def _audit_values(id: str, silence: Silence) -> FieldValues:
     """Return a silence as users write it, with its id and its author."""
     spec = SilenceSpec(
         silence.jobs,
@@ -254,34 +248,34 @@ def _values(id: str, silence: Silence) -> FieldValues:
     return {**spec.document(), "for": None, "id": id, "by": silence.by}
 
 
-def audited_silences(acts: Iterable[AuditEntry]) -> dict[str, Silence]:
-    """Return the silences that these acts, oldest first, have made, by id. If somebody has ended or replaced one, that
-    is its `until`. Releases up to 0.3.0 record no values, so theirs are missing."""
+def audited_silences(events: Iterable[AuditEntry]) -> dict[str, Silence]:
+    """Rebuild the silences, by id, from audit events that are sorted oldest first. A silence that was ended or replaced
+    gets that time as its `until`. Releases up to 0.3.0 record no values, so their silences are missing."""
     silences: dict[str, Silence] = {}
-    takes: dict[str, str] = {}
+    acknowledgements: dict[str, str] = {}
     reader = TypeAdapter(SilenceSpec)
-    for act in acts:
-        values = {one.field: one.new or one.old for one in act.changes}
-        id, by, taken = values.pop("id", ""), values.pop("by", ""), act.action == Action.ACKNOWLEDGED
-        ended = takes.get(act.name, "") if taken else id
+    for event in events:
+        values = {one.field: one.new or one.old for one in event.changes}
+        id, by, taken = values.pop("id", ""), values.pop("by", ""), event.action == Action.ACKNOWLEDGED
+        ended = acknowledgements.get(event.name, "") if taken else id
         if (old := silences.get(ended)) is not None:
-            silences[ended] = replace(old, until=min(old.until or act.at, act.at))
+            silences[ended] = replace(old, until=min(old.until or event.at, event.at))
         if taken:
-            takes[act.name] = id
+            acknowledgements[event.name] = id
         if values:
             with suppress(ValidationError, SpecError):  # the values were cut, or a later release wrote them
-                silences[id] = replace(reader.validate_python(values).silence(act.at, by, ()), taken=taken)
+                silences[id] = replace(reader.validate_python(values).silence(event.at, by, ()), taken=taken)
     return silences
 
 
-def _names(silence: Silence, by: str) -> str:
-    """Return the beginning of an audit entry's detail: the names in a silence that are not its author's."""
+def _describe_authors(silence: Silence, by: str) -> str:
+    """Return the beginning of an audit event's detail: the names in a silence that differ from the caller's."""
     author = silence.handed_over_by or silence.by
     return (f"as {author}, " if author != by else "") + (f"for {silence.by}, " if silence.handed_over_by else "")
 
 
-def _summary(silence: Silence) -> str:
-    """Describe a silence for the audit log, which has the name of its one job in another place."""
+def _summarize(silence: Silence) -> str:
+    """Describe a silence for the audit log. A single job is left out, because the event's `name` has it."""
     named = {"jobs": () if silence.job else silence.jobs, "nodes": silence.nodes, "channels": silence.channels}
     parts = [f"{kind} {' '.join(names)}" for kind, names in named.items() if names]
     if silence.windows:

@@ -1,4 +1,4 @@
-"""The stream of events."""
+"""GET /v1/events: streams the changes in the store as server-sent events, which keep the dashboard current."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from dkronpy.api.base.access import Visibility
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import Context, ContextUser
 from dkronpy.api.base.describe import MediaTypes, enum_of, schema_ref
 from dkronpy.api.base.query import JobNames, comma_separated, parse_choice
 from dkronpy.api.base.responses import encode
@@ -30,6 +30,7 @@ from dkronpy.storage.catalog.chains import jobs_below
 from dkronpy.storage.catalog.job_names import is_of_deleted_job, job_name
 from dkronpy.storage.catalog.mirror import Change
 from dkronpy.storage.history.contract import HistoryError
+from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ EVENTS: Final = {
 
 
 class Version(NamedTuple):
-    """In what the events about one change differ between readers."""
+    """How a change looks to a reader, which depends on the reader's roles."""
 
     change: str
     """Whether something was created, changed or deleted. A job that a reader no longer sees was deleted to them."""
@@ -64,55 +65,46 @@ class Version(NamedTuple):
     output: bool = True
     """Whether the JSON of an execution tells what the run returned."""
     values: bool = True
-    """Whether the JSON of an act has its old and new values."""
+    """Whether the JSON of an audit event has its old and new values."""
 
 
-class EventJson:
-    """Writes events. Readers with the same version of a change get the same JSON."""
-
-    def __init__(self, context: Context) -> None:
-        self._mirror = context.services.mirror
-        self._job_json = context.job_json
-        self._surroundings = partial(AlertSurroundings, context)
+class EventJson(ContextUser):
+    """Encodes events. Readers with the same variant of a change get the same JSON."""
 
     def version(self, change: Change, visibility: Visibility) -> Version | None:
-        """Return what somebody may know of a change; None if nothing."""
+        """Return how a change looks to a reader, or None if the reader may not see it."""
         name, old, new = change.name, change.old, change.new
         match change.kind:
             case "jobs":
                 old, new = (job if job is not None and visibility.sees_version(job) else None for job in (old, new))
                 seen = old is not None or new is not None
-                return Version(_change(old, new), visibility.hidden_relatives(name)) if seen else None
+                return Version(_classify_change(old, new), visibility.hidden_relatives(name)) if seen else None
             case "states":
                 return Version("changed", visibility.hidden_relatives(name)) if visibility.sees(name) else None
-            case "runs":
-                return (
-                    Version(_change(old, new), output=visibility.allows(Need.OUTPUT, name))
-                    if visibility.sees(name)
-                    else None
-                )
-            case "triggers" | "backfills":
+            case "runs" if visibility.sees(name):
+                return Version(_classify_change(old, new), output=visibility.allows(Need.OUTPUT, name))
+            case "runs" | "triggers" | "backfills":
                 seen = visibility.sees(name)
             case "notifications":
                 seen = seen_part(new or old, visibility) is not None
             case "silences":
-                seen = self._surroundings(visibility).sees_silence(new or old)
+                seen = AlertSurroundings(self._context, visibility).sees_silence(new or old)
             case "channels":
-                seen = self._surroundings(visibility).sees_channel(name)
+                seen = AlertSurroundings(self._context, visibility).sees_channel(name)
             case "groups":
-                seen = self._surroundings(visibility).sees_group(unquote(name))
+                seen = AlertSurroundings(self._context, visibility).sees_group(unquote(name))
             case "drains":
-                seen = self._surroundings(visibility).sees_node(unquote(name))
+                seen = AlertSurroundings(self._context, visibility).sees_node(unquote(name))
             case "activity":
-                version = Version(_change(old, new), values=sees_values(visibility, new or old))
-                return version if sees_act(visibility, new or old) else None
+                variant = Version(_classify_change(old, new), values=sees_values(visibility, new or old))
+                return variant if sees_act(visibility, new or old) else None
             case _:
                 seen = True
-        return Version(_change(old, new)) if seen else None
+        return Version(_classify_change(old, new)) if seen else None
 
-    def body(self, change: Change, version: Version) -> bytes | None:
+    def body(self, change: Change, variant: Version) -> bytes | None:
         """Return the JSON of the event; None if the change is not sent."""
-        what, new = version.change, change.new
+        what, new = variant.change, change.new
         match change.kind:
             case "jobs" if what == "deleted":
                 return encode({"change": what, "name": change.name, "job": None})
@@ -120,11 +112,11 @@ class EventJson:
                 stored = self._mirror.jobs.get(change.name)
                 if stored is None:
                     return None
-                job = self._job_json.body(stored, version.hidden)
+                job = self._context.job_json.body(stored, variant.hidden)
                 return b'{"change":"%b","name":%b,"job":%b}' % (what.encode(), encode(change.name), job)
             case "runs" if new is not None and not is_of_deleted_job(self._mirror, new):
                 shape = execution_shape(new, None, with_output=False)
-                return encode(shape if version.output else without_output(shape))
+                return encode(shape if variant.output else without_output(shape))
             case "triggers":
                 return encode({"change": what, "job_name": change.name, **asdict(triggered(int(change.key)))})
             case "backfills":
@@ -135,7 +127,9 @@ class EventJson:
                 return encode({"change": what, "name": unquote(change.name)})
             case "calendars":
                 before, after = (None if record is None else record.calendar for record in (change.old, new))
-                return encode({"change": "deleted" if after is None else _change(before, after), "name": change.name})
+                return encode(
+                    {"change": "deleted" if after is None else _classify_change(before, after), "name": change.name}
+                )
             case "notifications" | "silences":
                 return encode({"change": what, "id": change.name})
             case "leader" if new is not None:
@@ -143,26 +137,23 @@ class EventJson:
             case "pause" if new is not None:
                 return encode({"paused": not new.until, "reason": new.reason})
             case "activity" if new is not None:
-                return encode(act_shape(change.name, new, values=version.values))
+                return encode(act_shape(change.name, new, values=variant.values))
             case _:
                 return None
 
 
-def _change(old: object, new: object) -> str:
-    return "deleted" if new is None else "created" if old is None else "changed"
+def _classify_change(old: object, new: object) -> str:
+    if new is None:
+        return "deleted"
+    return "created" if old is None else "changed"
 
 
 # ---- GET /v1/events: a stream of changes to jobs, executions, triggers and the cluster, and of the overview.
 
-NAMES: Final = (
-    *("job", "execution", "trigger", "backfill", "drain", "group", "calendar", "channel", "notification"),
-    *("silence", "leader", "pause", "overview", "activity"),
-)
-"""The names of all events."""
-_OF_JOBS: Final = frozenset({"job", "execution", "trigger", "backfill"})
-_UNASKED: Final = frozenset(NAMES) - {"overview", "activity"}
-_OVERVIEW_EVERY: Final = 1.0
-"""Seconds between two checks of the overview."""
+NAMES: Final = (*(name for name in dict.fromkeys(EVENTS.values()) if name != "activity"), "overview", "activity")
+_JOB_EVENTS: Final = frozenset({"job", "execution", "trigger", "backfill"})
+_DEFAULT_EVENTS: Final = frozenset(NAMES) - {"overview", "activity"}
+_OVERVIEW_INTERVAL_SECONDS: Final = 1.0
 
 
 def _join_repeated(request: web.Request, name: str) -> str:
@@ -175,8 +166,8 @@ _EventStream = Annotated[web.StreamResponse, MediaTypes({"text/event-stream": sc
 
 @dataclass(frozen=True)
 class Choice:
-    """The events that a client has chosen: those with these names. If `jobs` is not empty, events about other jobs are
-    left out. `visibility` is what the client may see."""
+    """The `names` of the events that a client has chosen. If `jobs` is not empty, events about other jobs are left
+    out."""
 
     names: frozenset[str]
     jobs: frozenset[str]
@@ -198,8 +189,8 @@ class Events(ContextResource, tag="cluster"):
         self._json = EventJson(context)
         self._overview = overview
         self._readers: dict[Stream, Choice] = {}
-        self._sending: asyncio.Task[None] | None = None
-        self._mirror.subscribe(self._changed)
+        self._overview_task: asyncio.Task[None] | None = None
+        self._mirror.subscribe(self._on_change)
 
     @route("GET /v1/events", Need.VIEW, errors=[503], allow_head=False)
     async def events(self, request: web.Request, only: _EventNames, job: JobNames) -> _EventStream:
@@ -216,82 +207,81 @@ class Events(ContextResource, tag="cluster"):
         only: The events to send, separated by commas. Default: all except `overview` and `activity`.
         job: Only send events about these jobs. Events that do not concern a job are always sent."""
         jobs = frozenset(job_name(self._mirror, name) for name in job)
-        choice = Choice(only or _UNASKED, jobs, self._context.visibility(request))
-        return await self._context.streams.serve(request, lambda stream: self._write(stream, choice))
+        subscription = Choice(only or _DEFAULT_EVENTS, jobs, self._context.visibility(request))
+        return await self._context.streams.serve(request, lambda stream: self._write(stream, subscription))
 
-    async def _write(self, stream: Stream, choice: Choice) -> None:
-        self._readers[stream] = choice
+    async def _write(self, stream: Stream, subscription: Choice) -> None:
+        self._readers[stream] = subscription
         try:
             revision = self._mirror.revision
             stream.put(sent_event("ready", encode({"revision": revision}), str(revision)))
-            if "overview" in choice.names:
-                if self._sending is not None:
-                    self._sending.cancel()  # restart it, so that the new client gets the overview at once
-                self._sending = asyncio.create_task(self._send_overview())
-                self._sending.add_done_callback(_log_failure)
+            if "overview" in subscription.names:
+                if self._overview_task is not None:
+                    self._overview_task.cancel()  # restart it, so that the new client gets the overview at once
+                send = partial(self._send_overview, {})
+                self._overview_task = asyncio.create_task(run_periodically(send, _OVERVIEW_INTERVAL_SECONDS))
+                self._overview_task.add_done_callback(_log_failure)
             await stream.run()
         finally:
             del self._readers[stream]
-            if self._sending is not None and not self._overview_readers():
-                self._sending.cancel()
-                self._sending = None
+            if self._overview_task is not None and not self._overview_readers():
+                self._overview_task.cancel()
+                self._overview_task = None
 
-    def _takers(self, event: str, job: str = "") -> dict[Visibility, list[Stream]]:
-        """Return the clients that take an event, by what they may see."""
+    def _find_subscribers(self, event: str, job: str = "") -> dict[Visibility, list[Stream]]:
+        """Return the streams that have subscribed to an event, grouped by what their clients may see."""
         streams: dict[Visibility, list[Stream]] = {}
-        for stream, choice in self._readers.items():
-            if choice.takes(event, job):
-                streams.setdefault(choice.visibility, []).append(stream)
+        for stream, subscription in self._readers.items():
+            if subscription.takes(event, job):
+                streams.setdefault(subscription.visibility, []).append(stream)
         return streams
 
     def _overview_readers(self) -> dict[Visibility, list[Stream]]:
-        """Return the clients that get the overview, by what they may see. Those who see everything get the same one."""
+        """Return the streams that get the overview, by visibility. Clients who see all jobs share one entry."""
         everything: Visibility | None = None
         readers: dict[Visibility, list[Stream]] = {}
-        for visibility, streams in self._takers("overview").items():
+        for visibility, streams in self._find_subscribers("overview").items():
             if visibility.unlimited:
                 everything = visibility = everything or visibility
             readers.setdefault(visibility, []).extend(streams)
         return readers
 
-    async def _send_overview(self) -> None:
-        """Send the overview whenever it changes. Runs until it is cancelled."""
-        last: dict[Visibility, OverviewShape] = {}
-        while True:
-            for visibility, readers in self._overview_readers().items():
-                try:
-                    body = await self._overview(visibility)
-                except HistoryError as error:
-                    log.warning("can't send the overview: %s", error)
-                    continue
-                if body != last.get(visibility):
-                    last[visibility] = body
-                    event = sent_event("overview", encode(body), str(self._mirror.revision))
-                    for reader in readers:
-                        reader.put(event)
-            await asyncio.sleep(_OVERVIEW_EVERY)
+    async def _send_overview(self, last: dict[Visibility, OverviewShape]) -> None:
+        """Send each overview that differs from the `last` one sent, and update `last`."""
+        for visibility, readers in self._overview_readers().items():
+            try:
+                body = await self._overview(visibility)
+            except HistoryError as error:
+                log.warning("can't send the overview: %s", error)
+                continue
+            if body != last.get(visibility):
+                last[visibility] = body
+                event = sent_event("overview", encode(body), str(self._mirror.revision))
+                for reader in readers:
+                    reader.put(event)
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[Change]) -> None:
         if not self._readers:
             return
+        # A job's JSON names the broken ancestors that block it, so a change can concern the job's descendants.
         below = dict.fromkeys(job for change in changes for job in jobs_below(self._mirror, change))
         for change in (*changes, *(Change("states", job, "", None, None) for job in below)):
             name = EVENTS.get(change.kind)
             if name is None:
                 continue
             encoded: dict[Version, bytes | None] = {}
-            for visibility, streams in self._takers(name, change.name if name in _OF_JOBS else "").items():
-                version = self._json.version(change, visibility)
-                if version is None:
+            for visibility, streams in self._find_subscribers(name, change.name if name in _JOB_EVENTS else "").items():
+                variant = self._json.version(change, visibility)
+                if variant is None:
                     continue
-                if version not in encoded:
-                    encoded[version] = self._event(name, change, version)
-                if (event := encoded[version]) is not None:
+                if variant not in encoded:
+                    encoded[variant] = self._encode_event(name, change, variant)
+                if (event := encoded[variant]) is not None:
                     for stream in streams:
                         stream.put(event)
 
-    def _event(self, name: str, change: Change, version: Version) -> bytes | None:
-        body = self._json.body(change, version)
+    def _encode_event(self, name: str, change: Change, variant: Version) -> bytes | None:
+        body = self._json.body(change, variant)
         return None if body is None else sent_event(name, body, str(self._mirror.revision))
 
 

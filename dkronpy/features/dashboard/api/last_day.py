@@ -1,39 +1,37 @@
-"""Counts the results of the last day by minute, and keeps each job's newest failed or missed execution.
+"""Counts the last day's results by minute for the dashboard, and keeps each job's newest failed or missed execution.
 
-Each server counts the changes in its mirror. It reads the time before its start from the history, once."""
+Each server counts the changes in its copy of the store. It reads the time before its start from the history, once."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
-from dkronpy.api.base.access import PerVisibility, Visibility
+from dkronpy.api.base.access import Visibility
 from dkronpy.api.base.context import Context
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.runs.execution import Execution, Reason, State
-from dkronpy.core.values.units import MINUTE
-from dkronpy.storage.catalog.job_names import DeletedJobs
-from dkronpy.storage.catalog.mirror import Change, Mirror
-from dkronpy.storage.history.contract import History, Query
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
+from dkronpy.storage.catalog.mirror import Change
+from dkronpy.storage.history.contract import Query
 from dkronpy.storage.history.rules import deleted
 
 MINUTES: Final = 1440
-_KEPT: Final = MINUTES + 5
-"""How many minutes are kept. A period of a day begins within a minute, and its request takes time."""
+_RING_MINUTES: Final = MINUTES + 5
+"""Slightly more than a day is kept, because a requested day begins in mid-minute, and the request takes time."""
 MAX_PROBLEMS: Final = 200
 """For how many jobs the newest problem is kept."""
-_MAX_READ: Final = 10_000
+_MAX_READ_EXECUTIONS: Final = 10_000
 """The most executions that are read from the history. More would hardly change the result."""
-_PAGE: Final = 1000
+_PAGE_EXECUTIONS: Final = 1000
 BAD: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
-"""The states that count as problems."""
 
 
 class Minute(msgspec.Struct, gc=False):
-    """The results of one minute: of the executions that ended in it, and of those that were due in it."""
+    """The counts of the executions that ended in one minute, and (`due_`) of the executions that were due in it."""
 
     number: int
     success: int = 0
@@ -42,124 +40,116 @@ class Minute(msgspec.Struct, gc=False):
     killed: int = 0
     skipped: int = 0
     missed: int = 0
-    late: int = -1
-    """The largest delay (ns) of a scheduled start in this minute; -1 if there was none."""
+    late: DurationNs = -1
+    """The largest delay of a scheduled start in this minute; -1 if there was none."""
     due_success: int = 0
     """How many of the executions that were due have succeeded."""
-    due_late: int = -1
-    """The largest delay (ns) of a scheduled start that was due; -1 if there was none."""
+    due_late: DurationNs = -1
+    """The largest delay of a scheduled start that was due; -1 if there was none."""
 
 
 class LastDay:
-    """The results of the last day, of the jobs that `visibility` shows (None: of all). `now` returns ns since the
-    epoch."""
+    """The last day's results of the visible jobs, or without a `visibility` of all jobs."""
 
-    def __init__(
-        self,
-        mirror: Mirror,
-        history: History,
-        deleted_jobs: DeletedJobs,
-        now: Callable[[], int],
-        visibility: Visibility | None = None,
-    ) -> None:
+    def __init__(self, context: Context, visibility: Visibility | None) -> None:
+        mirror = context.services.mirror
         self._jobs = mirror.jobs
-        self._history = history
-        self._deleted_jobs = deleted_jobs
-        self._now = now
+        self._history = context.services.history
+        self._deleted_jobs = context.executions.deleted_jobs
+        self._now = context.services.now
         self._visibility = visibility
-        self._reading: asyncio.Task[None] | None = None
-        self._begin()
-        self._unsubscribe = mirror.subscribe(self._changed, mirror.keys.job, mirror.keys.run)
+        self._load_task: asyncio.Task[None] | None = None
+        self._reset()
+        self._unsubscribe = mirror.subscribe(self._on_change, mirror.keys.job, mirror.keys.run)
 
-    def _begin(self) -> None:
-        """Forget all results, so that those up to now are read from the history."""
-        self._began = self._now()
-        self._ring = [Minute(-1) for _ in range(_KEPT)]
+    def _reset(self) -> None:
+        """Forget all results, so that the results up to now are read from the history again."""
+        self._reset_at = self._now()
+        self._ring = [Minute(-1) for _ in range(_RING_MINUTES)]
         self._problems: dict[str, Execution] = {}
         """The newest problem of each job."""
-        if self._reading is not None and self._reading.done():
-            self._reading = None
+        if self._load_task is not None and self._load_task.done():
+            self._load_task = None
 
     def close(self) -> None:
         self._unsubscribe()
-        if self._reading is not None:
-            self._reading.cancel()
+        if self._load_task is not None:
+            self._load_task.cancel()
 
     def ready(self) -> asyncio.Task[None]:
         """Return the task that reads the time before this server started. If the task raises HistoryError, call this
         method again."""
-        if self._reading is None or (self._reading.done() and self._reading.exception() is not None):
-            self._reading = asyncio.create_task(self._read())
-            self._reading.add_done_callback(
-                lambda done: done.cancelled() or done.exception()
-            )  # marks a failure as seen, in case nothing awaits the task
-        return self._reading
+        if self._load_task is None or (self._load_task.done() and self._load_task.exception() is not None):
+            self._load_task = asyncio.create_task(self._load_history())
+            # Fetching the exception keeps asyncio from logging it if nothing awaits the task.
+            self._load_task.add_done_callback(lambda done: done.cancelled() or done.exception())
+        return self._load_task
 
     def minutes(self, count: int) -> list[Minute]:
         """Return the last `count` minutes including the current one, oldest first."""
         last = self._now() // MINUTE
-        return [self._kept(number) for number in range(last - count + 1, last + 1)]
+        return [self._get_minute(number) for number in range(last - count + 1, last + 1)]
 
-    def oldest(self) -> int:
-        """Return the beginning (ns) of the oldest minute that is kept."""
-        return (self._now() // MINUTE - _KEPT + 1) * MINUTE
+    def oldest(self) -> TimeNs:
+        """Return the beginning of the oldest minute that is kept."""
+        return (self._now() // MINUTE - _RING_MINUTES + 1) * MINUTE
 
-    def due(self, since: int, until: int) -> tuple[int, int]:
-        """Return how many executions have succeeded of those that were due between these times (ns), and the largest
-        delay (ns) of a scheduled start; -1 if there was none. Older minutes than the kept ones count as empty."""
+    def due(self, since: TimeNs, until: TimeNs) -> tuple[int, DurationNs]:
+        """Return how many executions that were due between these times have succeeded, and the largest delay of a
+        scheduled start (-1 if there was none). Minutes that are no longer kept count as empty."""
         numbers = range(max(since, self.oldest()) // MINUTE, until // MINUTE + 1)
-        minutes = [self._kept(number) for number in numbers]
+        minutes = [self._get_minute(number) for number in numbers]
         return sum(minute.due_success for minute in minutes), max((minute.due_late for minute in minutes), default=-1)
 
     def problems(self) -> list[Execution]:
-        """Return the newest failed or missed execution of each job in the last day, newest first. Shadows have none."""
+        """Return each job's newest failed or missed execution of the last day, newest first, except for shadows."""
         oldest = self._now() - MINUTES * MINUTE
-        recent = [execution for execution in self._problems.values() if _end(execution) >= oldest]
-        return sorted((run for run in recent if not self._is_shadow(run.job)), key=_end, reverse=True)
+        recent = [execution for execution in self._problems.values() if _end_time(execution) >= oldest]
+        return sorted((run for run in recent if not self._is_shadow(run.job)), key=_end_time, reverse=True)
 
     def _is_shadow(self, name: str) -> bool:
         job = self._jobs.get(name)
         return job is not None and job.value.shadow
 
-    def _kept(self, number: int) -> Minute:
-        slot = self._ring[number % _KEPT]
+    def _get_minute(self, number: int) -> Minute:
+        slot = self._ring[number % _RING_MINUTES]
         return slot if slot.number == number else Minute(number)
 
-    async def _read(self) -> None:
+    async def _load_history(self) -> None:
         deleted_until, ring = dict(self._deleted_jobs.until), self._ring
-        executions = await self._found(self._began)
-        if ring is not self._ring:  # other jobs count now
-            return await self._read()
+        executions = await self._read_executions(self._reset_at)
+        if ring is not self._ring:  # The visible jobs changed during the read, which reset the counts.
+            return await self._load_history()
         for execution in executions:  # after reading everything, so that a failure does not lead to counting twice
-            if execution.state.final and _end(execution) < self._began:
-                self._started(execution)
-                self._ended(execution, deleted_until.get(execution.job))
+            if execution.state.final and _end_time(execution) < self._reset_at:
+                self._count_start(execution)
+                self._count_end(execution, deleted_until.get(execution.job))
 
-    async def _found(self, began: int) -> list[Execution]:
-        """Return the executions of the day before `began` (ns), without those of shadows: they would crowd out the
-        others."""
+    async def _read_executions(self, began: TimeNs) -> list[Execution]:
+        """Return the executions of the day before `began`. Shadows (jobs whose fires start nothing) are left out,
+        because their records would crowd out the others."""
         jobs = None if self._visibility is None else self._visibility.names
         if shadows := {name for name, job in self._jobs.items() if job.value.shadow}:
             jobs = frozenset(self._jobs if jobs is None else jobs) - shadows
         query = Query(since=began - MINUTES * MINUTE, jobs=jobs)
         executions: list[Execution] = []
         cursor: str | None = None
-        while len(executions) < _MAX_READ:
-            page = await self._history.query(query, limit=_PAGE, cursor=cursor)
+        while len(executions) < _MAX_READ_EXECUTIONS:
+            page = await self._history.query(query, limit=_PAGE_EXECUTIONS, cursor=cursor)
             executions += page.executions
             cursor = page.cursor
             if cursor is None:
                 break
         return executions
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[Change]) -> None:
         for change in changes:
             if change.kind == "jobs":
                 self._job_changed(change)
-            elif change.new is not None and self._counts(change.name):
+            elif change.new is not None and self._is_visible(change.name):
                 self._run_changed(change.old, change.new)
 
-    def _counts(self, job: str) -> bool:
+    def _is_visible(self, job: str) -> bool:
         return self._visibility is None or self._visibility.sees(job)
 
     def _job_changed(self, change: Change) -> None:
@@ -169,41 +159,39 @@ class LastDay:
             access = self._visibility.access
             before, after = (access.allows(Need.VIEW, change.name, job) for job in (change.old, change.new))
             if before != after:
-                self._begin()
+                self._reset()
 
     def _run_changed(self, old: Execution | None, new: Execution) -> None:
-        if (old is None or old.started is None) and new.started is not None and new.started >= self._began:
-            self._started(new)
-        if new.state.final and (old is None or not old.state.final) and _end(new) >= self._began:
-            self._ended(new, self._deleted_jobs.until.get(new.job))
+        if (old is None or old.started is None) and new.started is not None and new.started >= self._reset_at:
+            self._count_start(new)
+        if new.state.final and (old is None or not old.state.final) and _end_time(new) >= self._reset_at:
+            self._count_end(new, self._deleted_jobs.until.get(new.job))
 
-    def _started(self, execution: Execution) -> None:
+    def _count_start(self, execution: Execution) -> None:
         delay = execution.start_delay
         if execution.started is None or delay is None:
             return
-        if (minute := self._at(execution.started)) is not None:
+        if (minute := self._minute_at(execution.started)) is not None:
             minute.late = max(minute.late, delay)
-        if (minute := self._at(execution.group)) is not None:
+        if (minute := self._minute_at(execution.group)) is not None:
             minute.due_late = max(minute.due_late, delay)
 
-    def _ended(self, execution: Execution, deleted_until: int | None) -> None:
-        """Count an execution. If its group is up to `deleted_until` (ns), it belongs to a deleted job, so it is not a
-        problem of the current one."""
-        if execution.success and (due := self._at(execution.group)) is not None:
+    def _count_end(self, execution: Execution, deleted_until: TimeNs | None) -> None:
+        """Count a finished execution. If it was due up to `deleted_until`, it belongs to a deleted job of the same
+        name, so it is not a problem of the current job."""
+        if execution.success and (due := self._minute_at(execution.group)) is not None:
             due.due_success += 1
-        end = _end(execution)
-        minute = self._at(end)
+        end = _end_time(execution)
+        minute = self._minute_at(end)
         if minute is None or execution.reason == Reason.SHADOW:
             return
         match execution.state:
             case State.SUCCESS:
                 minute.success += 1
-            case _ if execution.left_out:
+            case state if state is State.MISSED or execution.left_out:
                 minute.missed += execution.count
             case State.SKIPPED:
                 minute.skipped += execution.count
-            case State.MISSED:
-                minute.missed += execution.count
             case _:
                 minute.failed += 1
                 minute.killed += execution.state is State.KILLED
@@ -211,28 +199,22 @@ class LastDay:
             return
         if execution.state in BAD or execution.left_out:
             known = self._problems.get(execution.job)
-            if known is None or _end(known) <= end:
+            if known is None or _end_time(known) <= end:
                 self._problems[execution.job] = execution
             if len(self._problems) > MAX_PROBLEMS:
-                del self._problems[min(self._problems.values(), key=_end).job]
+                del self._problems[min(self._problems.values(), key=_end_time).job]
 
-    def _at(self, time: int) -> Minute | None:
+    def _minute_at(self, time: TimeNs) -> Minute | None:
         """Return the minute that includes this time; None if the time is too old, or in the future because of a wrong
         clock."""
         number, last = time // MINUTE, self._now() // MINUTE
-        if not last - _KEPT < number <= last + 1:
+        if not last - _RING_MINUTES < number <= last + 1:
             return None
-        if self._ring[number % _KEPT].number != number:
-            self._ring[number % _KEPT] = Minute(number)
-        return self._ring[number % _KEPT]
+        if self._ring[number % _RING_MINUTES].number != number:
+            self._ring[number % _RING_MINUTES] = Minute(number)
+        return self._ring[number % _RING_MINUTES]
 
 
-def _end(execution: Execution) -> int:
+def _end_time(execution: Execution) -> TimeNs:
     """Return the time when the execution ended, or when a skipped or missed fire was decided."""
     return execution.finished or execution.decided or execution.group
-
-
-def last_days(context: Context) -> PerVisibility[LastDay]:
-    """Return the last day for each group of callers who see the same jobs."""
-    services, deleted = context.services, context.executions.deleted_jobs
-    return PerVisibility(lambda seen: LastDay(services.mirror, services.history, deleted, services.now, seen))

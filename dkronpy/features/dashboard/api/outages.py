@@ -1,4 +1,4 @@
-"""The jobs that don't work, and the orders in which they are listed."""
+"""Lists the jobs in an outage for the dashboard. An outage lasts from a job's first failure until it works again."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from dkronpy.api.base.job_json import NEVER, unhurried
 from dkronpy.api.base.shapes import JobProblem, Timestamp
 from dkronpy.core.model.outage import Outage, Problem, Urgency
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.api.silences import SilenceCache, SilenceShape, silence_shape
 from dkronpy.features.alerts.api.surroundings import AlertSurroundings
 from dkronpy.features.alerts.kinds import SILENCES
@@ -22,9 +23,9 @@ from dkronpy.storage.catalog.chains import blockers, jobs_below
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Change
 
-_GRAVITY: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
-"""The gravest problems have the lowest numbers."""
-_CHAINS_AT_ONCE: Final = 50
+_SEVERITY_RANKS: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
+"""The most severe problems have the lowest ranks."""
+_JOBS_PER_TURN: Final = 50
 """For how many jobs the ancestors are searched before other tasks get a turn."""
 
 
@@ -42,7 +43,7 @@ class OutageShape(msgspec.Struct, frozen=True, gc=False):
     blocked: bool
     """Whether it only waits for a broken job above it, and so has no run."""
     silence: SilenceShape | None
-    """The active silence that covers it for all channels, a taken one first."""
+    """The active silence that covers the job for all channels, preferably an acknowledgement."""
     flapping: bool
     """Whether the job keeps failing and recovering."""
     urgent: bool
@@ -51,7 +52,7 @@ class OutageShape(msgspec.Struct, frozen=True, gc=False):
     """How many jobs can't run because of it."""
 
 
-class _Broken(NamedTuple):
+class _BrokenJob(NamedTuple):
     job: str
     outage: Outage
     silence: str
@@ -60,20 +61,21 @@ class _Broken(NamedTuple):
     blocks: int
 
 
-Order = Callable[[_Broken], tuple[int | str, ...]]
+Order = Callable[[_BrokenJob], tuple[int | str, ...]]
 """A key to sort broken jobs by."""
 
 
-def latest(one: _Broken) -> tuple[int | str, ...]:
-    return -one.outage.since, one.job
+def latest(broken: _BrokenJob) -> tuple[int | str, ...]:
+    return -broken.outage.since, broken.job
 
 
-def gravest(one: _Broken) -> tuple[int | str, ...]:
-    return _GRAVITY[one.outage.problem], *latest(one)
+def gravest(broken: _BrokenJob) -> tuple[int | str, ...]:
+    return _SEVERITY_RANKS[broken.outage.problem], *latest(broken)
 
 
-def worst(one: _Broken) -> tuple[int | str, ...]:
-    return not one.urgent, one.silence != "", _GRAVITY[one.outage.problem], -one.blocks, one.outage.since, one.job
+def worst(broken: _BrokenJob) -> tuple[int | str, ...]:
+    severity = _SEVERITY_RANKS[broken.outage.problem]
+    return not broken.urgent, broken.silence != "", severity, -broken.blocks, broken.outage.since, broken.job
 
 
 class Outages:
@@ -81,26 +83,26 @@ class Outages:
         self._context = context
         self._mirror = context.services.mirror
         self._blocked: Mapping[str, list[str]] | None = None
-        self._changes = 0
+        self._generation = 0
         """Increases whenever `_blocked` is dropped."""
-        self._mirror.subscribe(self._changed, self._mirror.keys.job, self._mirror.keys.state)
+        self._mirror.subscribe(self._on_change, self._mirror.keys.job, self._mirror.keys.state)
         self._active = active
 
     async def first(
-        self, order: Order, visibility: Visibility, most: int, until: int = NEVER
+        self, order: Order, visibility: Visibility, most: int, until: TimeNs = NEVER
     ) -> tuple[int, list[OutageShape]]:
-        """Return how many of the outages that somebody may see began up to `until` (ns), and the first of them."""
+        """Return the number of visible outages that began up to `until`, and the first `most` of them in this order."""
         blocked, silences, jobs = await self._blocked_jobs(), self._active.get(), visibility.jobs
         now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
-        broken: list[_Broken] = []
+        broken: list[_BrokenJob] = []
         async for name in unhurried(list(visibility.outages)):
             state = state_of(self._mirror, name)
             if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
                 continue
             urgent = jobs[name].value.notify.level is Urgency.URGENT
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
-            broken.append(_Broken(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
-        surroundings = AlertSurroundings(self._context, visibility)
+            broken.append(_BrokenJob(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
+        scope = AlertSurroundings(self._context, visibility)
         return len(broken), [
             OutageShape(
                 job=name,
@@ -110,7 +112,7 @@ class Outages:
                 node=outage.node,
                 detail=visibility.seen_outage(name, outage).detail,
                 blocked=outage.blocked_by != "",
-                silence=silence_shape(id, stored_silences[id].value, surroundings, now) if id else None,
+                silence=silence_shape(id, stored_silences[id].value, scope, now) if id else None,
                 flapping=flapping,
                 urgent=urgent,
                 blocks=blocks,
@@ -119,20 +121,21 @@ class Outages:
         ]
 
     async def _blocked_jobs(self) -> Mapping[str, list[str]]:
-        """Return the jobs that wait for each broken one."""
+        """Return, for each broken job, the jobs that can't run because of it."""
         if self._blocked is not None:
             return self._blocked
-        mirror, changes = self._mirror, self._changes
+        mirror, changes = self._mirror, self._generation
         blocked = defaultdict[str, list[str]](list)
         dependents = {name for names in mirror.dependents.values() for name in names}
-        async for name in unhurried(dependents, _CHAINS_AT_ONCE):
+        async for name in unhurried(dependents, _JOBS_PER_TURN):
             for blocker in blockers(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
                 blocked[blocker].append(name)
-        if changes == self._changes:
+        # Other tasks have run meanwhile, so the result is only cached if nothing has changed.
+        if changes == self._generation:
             self._blocked = blocked
         return blocked
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_change(self, changes: Sequence[Change]) -> None:
         if any(change.kind == "jobs" or jobs_below(self._mirror, change) for change in changes):
             self._blocked = None
-            self._changes += 1
+            self._generation += 1

@@ -29,7 +29,7 @@ from dkronpy.api.jobs.schedules import NextFires
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.job import JobStatus
 from dkronpy.core.model.nodes.member import MemberStatus
-from dkronpy.core.model.runs.execution import Execution, State, execution_id
+from dkronpy.core.model.runs.execution import Execution, State
 from dkronpy.core.planner.counters import usual_duration
 from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
@@ -104,7 +104,7 @@ class JobCountsShape(msgspec.Struct, frozen=True):
     shadow: int
     """Shadows count in `total`, `disabled` and `moving`, but in no other figure."""
     moving: int
-    """Those that have a counterpart at an old scheduler."""
+    """The jobs that are being migrated from an old scheduler."""
 
 
 class InFlightCountsShape(msgspec.Struct, frozen=True):
@@ -176,9 +176,9 @@ class OverviewShape(msgspec.Struct, frozen=True):
     outages: list[OutageShape]
     """Up to 20 jobs that don't work, the latest outage first."""
     silences: list[SilenceShape]
-    """Those that are not over, the oldest first."""
+    """The silences that are not over, the oldest first."""
     runs: list[RunInShortShape]
-    """The newest that have not ended."""
+    """The newest executions that have not ended."""
     problems: list[RunInShortShape]
     """The newest failed or missed execution of each job in the last day."""
     day: DayCountsShape
@@ -189,7 +189,7 @@ class OverviewShape(msgspec.Struct, frozen=True):
 
 def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UNSET) -> RunInShortShape:
     return RunInShortShape(
-        id=execution_id(execution.group, execution.attempt, execution.node),
+        id=execution.id,
         job_name=execution.job,
         state=execution.state,
         reason=execution.reason,
@@ -209,7 +209,7 @@ def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UN
 
 
 class OverviewRoutes(ContextResource, tag="cluster"):
-    """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
+    """Serves the overview. `/v1/events?only=overview` streams the same object."""
 
     def __init__(
         self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, outages: Outages
@@ -223,8 +223,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
 
     @route("GET /v1/overview", Need.VIEW, errors=[503])
     async def overview(self, request: web.Request) -> OverviewShape:
-        """The cluster's health, running executions, the last day's problems, and upcoming fires. Returns the overview,
-        as this server sees it."""
+        """The cluster's health, running executions, the last day's problems, and upcoming fires, as this server
+        sees them."""
         return await self.body(self._context.visibility(request), whole=True)
 
     async def body(self, visibility: Visibility, *, whole: bool = False) -> OverviewShape:
@@ -234,6 +234,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         reading = last_day.ready()
         finding = next_fires.find(self._now())
         checking = self._history_check.check()
+        # All requests share these tasks, so a cancelled request must not cancel them.
         if whole:
             await asyncio.shield(reading)
             await asyncio.shield(finding)
@@ -246,18 +247,18 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         now = self._now()
         cluster, mirror = self._cluster, self._mirror
         settings = self._settings()
-        surroundings = AlertSurroundings(self._context, visibility)
-        members = surroundings.members
+        scope = AlertSurroundings(self._context, visibility)
+        members = scope.members
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
         states = Counter(run.state for run in running)
         alarms = [
-            AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
+            AlarmShape(name, _visible_text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
             for name, alarm in open_alarms(mirror).items()
-            if surroundings.may_read(f"{name} {_text(alarm, visibility)}")
+            if scope.may_read(f"{name} {_visible_text(alarm, visibility)}")
         ]
-        warnings = filter(surroundings.may_read, self._services.warnings())
+        warnings = filter(scope.may_read, self._services.warnings())
         return OverviewShape(
             complete=complete,
             node=settings.node_name,
@@ -267,8 +268,9 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             backend=str(settings.backend),
             store="ok" if mirror.healthy else "unavailable",
             history="ok" if self._history_check.answers else "unavailable",
-            issues=[*filter(surroundings.may_read, self._services.faults())],
-            warnings=[warning for warning in warnings if not _repeats(warning, alarms)] + self._lacks(visibility),
+            issues=[*filter(scope.may_read, self._services.faults())],
+            warnings=[warning for warning in warnings if not _is_covered_by_alarm(warning, alarms)]
+            + self._dependency_warnings(visibility),
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
             pause=pause_shape(self._context.shown_pause, standby=self._context.dormant),
@@ -279,18 +281,18 @@ class OverviewRoutes(ContextResource, tag="cluster"):
                 servers=sum(member.alive and member.is_server for member in members),
                 drained=sum(member.alive and member.name in mirror.drains for member in members),
             ),
-            jobs=self._jobs(visibility),
+            jobs=self._count_jobs(visibility),
             in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
             outages=outages,
             silences=silence_shapes(self._context, self._silences, visibility),
             runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
             problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
-            day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _ENDS}),
-            minutes=_columns(day[-SHOWN_MINUTES:]),
+            day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _RESULT_NAMES}),
+            minutes=_to_columns(day[-SHOWN_MINUTES:]),
             upcoming=[UpcomingFireShape(job, rfc3339(time)) for time, job in next_fires.soonest()],
         )
 
-    def _lacks(self, visibility: Visibility) -> list[str]:
+    def _dependency_warnings(self, visibility: Visibility) -> list[str]:
         """Return warnings about the visible jobs that rely on something that is missing."""
         provisions, users = self._context.provisions, self._mirror.references
         missing = filter(self._context.surroundings_of(visibility).sees_reference, filter(provisions.lack, users))
@@ -301,7 +303,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
     def _usual_seconds(self, job: str) -> float | None:
         return seconds_or_null(usual_duration(state_of(self._mirror, job)))
 
-    def _jobs(self, visibility: Visibility) -> JobCountsShape:
+    def _count_jobs(self, visibility: Visibility) -> JobCountsShape:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs, states = visibility.jobs, self._mirror.states
         failed = (name for name, entry in states.items() if entry.value.status in failing)
@@ -315,20 +317,20 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         )
 
 
-_ENDS: Final = DayCountsShape.__struct_fields__
+_RESULT_NAMES: Final = DayCountsShape.__struct_fields__
 
 
-def _text(alarm: Alarm, visibility: Visibility) -> str:
-    """Return what somebody may read of an alarm. Only its title never names a job."""
+def _visible_text(alarm: Alarm, visibility: Visibility) -> str:
+    """Return an alarm's text, or only its title if the caller sees only some jobs: a title never names a job."""
     return alarm.text if visibility.unlimited else title_of(alarm.title, alarm.text)
 
 
-def _repeats(warning: str, alarms: list[AlarmShape]) -> bool:
-    """Whether an alarm says what a warning says before its advice."""
+def _is_covered_by_alarm(warning: str, alarms: list[AlarmShape]) -> bool:
+    """Whether an alarm's text contains the warning's statement, which is the part before its advice."""
     return any(warning.partition(": ")[0].lower() in alarm.text.lower() for alarm in alarms)
 
 
-def _columns(minutes: list[Minute]) -> MinuteCountsShape:
-    counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _ENDS}
+def _to_columns(minutes: list[Minute]) -> MinuteCountsShape:
+    counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _RESULT_NAMES}
     late = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
     return MinuteCountsShape(start=rfc3339(minutes[0].number * MINUTE), late=late, **counts)

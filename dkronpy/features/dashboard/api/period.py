@@ -1,4 +1,4 @@
-"""What happened in a period."""
+"""GET /v1/period: sums up a period for the dashboard, with its counts, its broken jobs and its recovered jobs."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import heapq
 import logging
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
@@ -15,7 +16,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
 from dkronpy.api.base.access import PerVisibility, Visibility
-from dkronpy.api.base.context import Context
+from dkronpy.api.base.context import Context, ContextUser
 from dkronpy.api.base.parameters import Deferred
 from dkronpy.api.base.query import FalseByDefault, QueryTime
 from dkronpy.api.base.responses import invalid
@@ -45,18 +46,14 @@ log = logging.getLogger(__name__)
 # ---- The jobs that don't work, and those that failed in a period and work again, each with its newest bad run.
 
 SHOWN: Final = 50
-"""The most jobs in each list."""
-_MAX_READ: Final = 2000
-"""The most failed or missed executions that are read."""
-_PAGE: Final = 1000
-"""The most successes that are read at a time."""
-_BAD: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
-_TRIES: Final = 5
+_MAX_READ_FAILURES: Final = 2000
+_PAGE_SUCCESSES: Final = 1000
+_FAILED_STATES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
+_MAX_RETRY_CHECKS: Final = 5
 """How many of a job's failed executions are looked at to find one that was not retried."""
-_NOT_GOOD: Final = frozenset(State) - {State.SUCCESS}
-_MAX_NOTE: Final = 200
-"""The most characters of a job's notes."""
-_MARKS: Final = re.compile(r"^(?:[>*+-]\s+)+|\*\*|`|\[([^][]*)\]\([^()]*\)")
+_UNSUCCESSFUL_STATES: Final = frozenset(State) - {State.SUCCESS}
+_MAX_NOTE_CHARS: Final = 200
+_MARKDOWN_PATTERN: Final = re.compile(r"^(?:[>*+-]\s+)+|\*\*|`|\[([^][]*)\]\([^()]*\)")
 """Markdown's marks for lists, quotes, bold text, code and links. The group is the text of a link."""
 
 
@@ -95,26 +92,23 @@ class RecoveredJobShape(msgspec.Struct, frozen=True):
     """Whether the job keeps failing and recovering."""
 
 
-class Troubles:
-    """Its methods may raise HistoryError."""
+@dataclass(eq=False, repr=False)
+class Troubles(ContextUser):
+    """Finds the broken and the recovered jobs of a period. Its methods may raise HistoryError."""
 
-    def __init__(self, context: Context, outages: Outages) -> None:
-        self._context = context
-        self._mirror = context.services.mirror
-        self._reader = context.executions
-        self._outages = outages
+    _outages: Outages
 
     async def broken(self, period: Period, order: Order, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
-        """Return how many of the outages that last began before the end of the period, and the first of them."""
+        """Return the number of ongoing outages that began before the period's end, and the first of them in `order`."""
         count, first = await self._outages.first(order, visibility, SHOWN, period.until)
-        shown = [  # they may have changed in the meantime
+        shown = [  # A job may have been deleted during the wait.
             (shape, stored.value, outage)
             for shape in first
             if (stored := visibility.jobs.get(shape.job)) and (outage := state_of(self._mirror, shape.job).outage)
         ]
-        runs = await self._runs((job.name, outage) for _, job, outage in shown)
-        lines = await last_lines(self._reader, visibility, [run for run in runs if run is not None])
-        authors = await asyncio.gather(*(self._author(job) for _, job, _ in shown))
+        runs = await self._find_last_runs((job.name, outage) for _, job, outage in shown)
+        lines = await last_lines(self._context.executions, visibility, [run for run in runs if run is not None])
+        authors = await asyncio.gather(*(self._find_author(job) for _, job, _ in shown))
         return count, [
             BrokenJobShape(
                 **asdict(shape),
@@ -130,35 +124,39 @@ class Troubles:
             for (shape, job, _), run, author in zip(shown, runs, authors, strict=True)
         ]
 
-    async def _author(self, job: Job) -> str:
-        """Return who changed a job last; "" while the store is away, because the rest is known without it."""
+    async def _find_author(self, job: Job) -> str:
+        """Return who changed a job last; "" while the store is unavailable, so that the response still works."""
         if not self._mirror.healthy:
             return ""
         try:
-            return await self._context.services.catalog.jobs.author(job)
+            return await self._catalog.jobs.author(job)
         except StoreError as error:
             log.warning("can't read who changed the job: %s", error, extra={"job": job.name})
             return ""
 
     async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobShape], bool]:
-        """Return the jobs that failed last, and whether all failures in the period were examined."""
-        executions, complete = await self._reader.newest(period.query(_BAD, visibility.names), _MAX_READ)
-        bad: dict[str, list[Execution]] = {}
+        """Return the recovered jobs with the latest failures, and whether all failures in the period were examined."""
+        executions, complete = await self._context.executions.newest(
+            period.query(_FAILED_STATES, visibility.names), _MAX_READ_FAILURES
+        )
+        failed: dict[str, list[Execution]] = {}
         for execution in executions:
-            bad.setdefault(execution.job, []).append(execution)
-        for name, run in zip(ended := self._ended(period, visibility), await self._runs(ended.items()), strict=True):
+            failed.setdefault(execution.job, []).append(execution)
+        for name, run in zip(
+            ended := self._ended_outages(period, visibility), await self._find_last_runs(ended.items()), strict=True
+        ):
             if run is not None:
-                bad.setdefault(name, [run])
+                failed.setdefault(name, [run])
         jobs = visibility.jobs
         candidates = [
             runs
-            for name, runs in bad.items()
+            for name, runs in failed.items()
             if name in jobs and not jobs[name].value.shadow and name not in self._mirror.outages
         ]
         latest = heapq.nlargest(SHOWN, candidates, key=lambda runs: runs[0].group)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
-        times = await asyncio.gather(*map(self._recovery, shown))
-        lines = await last_lines(self._reader, visibility, shown)
+        times = await asyncio.gather(*map(self._find_recovery_time, shown))
+        lines = await last_lines(self._context.executions, visibility, shown)
         return [
             RecoveredJobShape(
                 job=run.job,
@@ -173,19 +171,19 @@ class Troubles:
         ], complete
 
     async def _last_failure(self, runs: Sequence[Execution]) -> Execution | None:
-        """Return the newest of a job's bad executions that was not retried; None if there is none among the first."""
+        """Return the newest of a job's failed executions that was not retried; None if the newest few all were."""
         stored = self._mirror.jobs.get(runs[0].job)
         retries = 0 if stored is None else stored.value.retries
-        for execution in runs[:_TRIES]:
+        for execution in runs[:_MAX_RETRY_CHECKS]:
             if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
                 return execution
             query = Query(job=execution.job, group=execution.group)
-            failures, _ = await self._reader.page(query, limit=MAX_EXECUTIONS)
+            failures, _ = await self._context.executions.page(query, limit=MAX_EXECUTIONS)
             if failures and not Run(failures).retried(execution):
                 return execution
         return None
 
-    def _ended(self, period: Period, visibility: Visibility) -> dict[str, Outage]:
+    def _ended_outages(self, period: Period, visibility: Visibility) -> dict[str, Outage]:
         """Return the latest outages that have ended and touch the period, of jobs that did not run for lack of a node:
         their skipped fires are not among the failures."""
         ended = (
@@ -199,30 +197,30 @@ class Troubles:
         )
         return dict(heapq.nlargest(SHOWN, ended, key=lambda one: one[1].last))
 
-    async def _runs(self, outages: Iterable[tuple[str, Outage]]) -> Sequence[Execution | None]:
-        return await asyncio.gather(*(self._run(name, outage) for name, outage in outages))
+    async def _find_last_runs(self, outages: Iterable[tuple[str, Outage]]) -> Sequence[Execution | None]:
+        return await asyncio.gather(*(self._find_last_run(name, outage) for name, outage in outages))
 
-    async def _run(self, job: str, outage: Outage) -> Execution | None:
+    async def _find_last_run(self, job: str, outage: Outage) -> Execution | None:
         """Return the newest run of the outage; None if the history no longer keeps it."""
-        states = None if outage.problem is Problem.UNUSUAL else _NOT_GOOD
+        states = None if outage.problem is Problem.UNUSUAL else _UNSUCCESSFUL_STATES
         query = Query(job=job, states=states, until=outage.last)
-        page, _ = await self._reader.page(query, limit=1)
+        page, _ = await self._context.executions.page(query, limit=1)
         return page[0] if page else None
 
-    async def _recovery(self, run: Execution) -> int | None:
-        """Return when (ns) the run's job worked again; None if it has not succeeded since."""
+    async def _find_recovery_time(self, run: Execution) -> TimeNs | None:
+        """Return when the run's job worked again; None if it has not succeeded since."""
         state = self._mirror.states.get(run.job)
         outage = None if state is None else state.value.outage
         if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
             return outage.ended
         later = Query(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
-        newest, _ = await self._reader.page(later, limit=1)
+        newest, _ = await self._context.executions.page(later, limit=1)
         if not newest:
             return None
         start, length = run.group + 1, MINUTE
         while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
             step = replace(later, since=start, until=start + length - 1)
-            if runs := (await self._reader.page(step, limit=_PAGE))[0]:
+            if runs := (await self._context.executions.page(step, limit=_PAGE_SUCCESSES))[0]:
                 return runs[-1].finished
             start, length = start + length, length * 8
         return newest[0].finished
@@ -232,13 +230,13 @@ def _first_line(notes: str) -> str:
     """Return the first line of a text in Markdown that says something, without its marks."""
     lines = (line.strip() for line in notes.splitlines())
     line = next((line for line in lines if line.strip("=-*_") and not line.startswith(("#", "```", "~~~"))), "")
-    return one_line(_MARKS.sub(r"\1", line), _MAX_NOTE)
+    return one_line(_MARKDOWN_PATTERN.sub(r"\1", line), _MAX_NOTE_CHARS)
 
 
 # ---- GET /v1/period: what happened in a period, and what is still broken.
 
 SHARED: Final = 5.0
-"""For how many seconds the same answer serves everybody. Each open overview asks every few seconds."""
+"""Callers share a response for this long, because each open dashboard asks every few seconds."""
 
 
 class TotalsShape(msgspec.Struct, frozen=True):
@@ -272,16 +270,15 @@ class PeriodShape(msgspec.Struct, frozen=True):
 class PeriodRoutes(ContextResource, tag="cluster"):
     def __init__(self, context: Context, last_days: PerVisibility[LastDay], outages: Outages) -> None:
         super().__init__(context)
-        self._counter = PeriodCounter(context.services.mirror, context.services.history, context.executions, last_days)
-        self._troubles = Troubles(context, outages)
-        self._answers: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
-        """The latest answers, and until when (loop time) they are good. All who see everything share one, under
-        None."""
-        self._mirror.subscribe(self._changed, SILENCES)
+        self._counter = PeriodCounter(context, last_days)
+        self._failures = Troubles(context, outages)
+        self._cache: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
+        """The latest responses with their expiry in loop time. Callers who see everything have None in the key."""
+        self._mirror.subscribe(self._on_silence_change, SILENCES)
 
-    def _changed(self, _: Sequence[Change]) -> None:
-        """Let people see at once what they have silenced or taken."""
-        self._answers.clear()
+    def _on_silence_change(self, _: Sequence[Change]) -> None:
+        """Drop the cache, so that users see at once what they have silenced or acknowledged."""
+        self._cache.clear()
 
     @route("GET /v1/period", Need.VIEW, errors=[503])
     async def period(
@@ -298,22 +295,23 @@ class PeriodRoutes(ContextResource, tag="cluster"):
         worst_first: Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or
             silenced it; it fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken
             for longer."""
-        period = self._period(since, until)
+        period = self._resolve_period(since, until)
         visibility = self._context.visibility(request)
         order = worst if worst_first() else gravest
-        wanted = period, order, None if visibility.unlimited and visibility.all_output else visibility
+        key = period, order, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
-        self._answers = {asked: kept for asked, kept in self._answers.items() if kept[0] > now}
-        if wanted not in self._answers:
-            self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, order, visibility))
-        shared = await asyncio.shield(self._answers[wanted][1])
+        self._cache = {other: entry for other, entry in self._cache.items() if entry[0] > now}
+        if key not in self._cache:
+            self._cache[key] = now + SHARED, asyncio.create_task(self._summarize(period, order, visibility))
+        # Other requests may await the same task, so cancelling this request must not cancel it.
+        shared = await asyncio.shield(self._cache[key][1])
         broken = [replace(one, may_run=visibility.allows(Need.RUN, one.job)) for one in shared.broken]
         return replace(shared, broken=broken)
 
-    async def _look(self, period: Period, order: Order, visibility: Visibility) -> PeriodShape:
+    async def _summarize(self, period: Period, order: Order, visibility: Visibility) -> PeriodShape:
         buckets, delays_known = await self._counter.count(period, visibility)
-        broken_count, broken = await self._troubles.broken(period, order, visibility)
-        recovered, failures_known = await self._troubles.recovered(period, visibility)
+        broken_count, broken = await self._failures.broken(period, order, visibility)
+        recovered, failures_known = await self._failures.recovered(period, visibility)
         return PeriodShape(
             complete=delays_known and failures_known,
             since=rfc3339(period.since),
@@ -325,9 +323,8 @@ class PeriodRoutes(ContextResource, tag="cluster"):
             recovered=recovered,
         )
 
-    def _period(self, since: TimeNs | None, until: TimeNs | None) -> Period:
-        """Return the period that the query names: by default, the last day up to the end of this minute. Raises Problem
-        400."""
+    def _resolve_period(self, since: TimeNs | None, until: TimeNs | None) -> Period:
+        """Fill in the default, which is the last day up to the end of this minute. Raises HttpError 400."""
         now = self._now()
         if until is None:
             until = now - now % MINUTE + MINUTE - 1

@@ -1,4 +1,4 @@
-"""/v1/views: addresses of the dashboard that are in everybody's menu."""
+"""/v1/views: saved views, which are bookmarks of dashboard pages that appear in every user's menu."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from dkronpy.features.dashboard.model import MAX_ADDRESS, ViewRecord, check_view
 from dkronpy.features.dashboard.store import SavedViews
 
 
-class _WrittenView(Document, frozen=True, gc=False):
+class _ViewRequest(Document, frozen=True, gc=False):
     name: Annotated[str, AfterValidator(check_view_name)]
     address: Annotated[str, AfterValidator(check_view_address)]
 
@@ -46,7 +46,7 @@ _ViewBody = Annotated[JsonObject, InBody(object_of("address", address=_ADDRESS_S
 _VIEW_PATH: Final = "/v1/views/{view:[^/]+}"  # aiohttp's default pattern excludes braces, which names may have.
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class SavedViewRoutes(ContextResource, tag="cluster"):
     _views: SavedViews
 
@@ -56,7 +56,7 @@ class SavedViewRoutes(ContextResource, tag="cluster"):
         are left out."""
         sees = self._context.visibility(request).sees
         views = ((name, self._mirror.table(VIEWS)[name].value) for name in sorted(self._mirror.table(VIEWS)))
-        return [_shape(name, view) for name, view in views if all(map(sees, view.jobs))]
+        return [_describe_view(name, view) for name, view in views if all(map(sees, view.jobs))]
 
     @route(f"PUT {_VIEW_PATH}", Need.EDIT_ALL, errors=[503, 507])
     async def put_view(self, request: web.Request, name: _ViewName, body: _ViewBody) -> JsonResponse[SavedViewShape]:
@@ -65,9 +65,9 @@ class SavedViewRoutes(ContextResource, tag="cluster"):
         address: What follows `/ui/`, such as `#/jobs?status=outage`.
         200: The view, as changed.
         201: The new view."""
-        written = validated(_WrittenView, {**body, "name": name})
-        old, new = await self._views.put(written.name, written.address, by=by(request))
-        return answer(request, _shape(written.name, new), status=201 if old is None else 200)
+        spec = validated(_ViewRequest, {**body, "name": name})
+        old, new = await self._views.put(spec.name, spec.address, by=by(request))
+        return answer(request, _describe_view(spec.name, new), status=201 if old is None else 200)
 
     @route(f"DELETE {_VIEW_PATH}", Need.EDIT_ALL, errors=[503])
     async def delete_view(self, request: web.Request, name: _ViewName) -> SavedViewShape:
@@ -75,8 +75,8 @@ class SavedViewRoutes(ContextResource, tag="cluster"):
         old = await self._views.delete(name, by=by(request)) if name in self._mirror.table(VIEWS) else None
         if old is None:
             raise Problem(404, f"there is no saved view {name[:200]!r}: GET /v1/views lists them")
-        return _shape(name, old)
+        return _describe_view(name, old)
 
 
-def _shape(name: str, view: ViewRecord) -> SavedViewShape:
+def _describe_view(name: str, view: ViewRecord) -> SavedViewShape:
     return SavedViewShape(name, view.address, rfc3339(view.since), view.by)

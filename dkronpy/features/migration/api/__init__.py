@@ -1,1 +1,1 @@
-"""The routes of moves, comparisons and pasted crontabs."""
+"""The routes for migrating jobs from other schedulers: cutovers, comparisons and pasted crontabs."""

@@ -1,4 +1,4 @@
-"""/v1/comparisons: how jobs compare with their old schedulers."""
+"""/v1/comparisons: during a migration, shows whether each job fires at the same times here as at its old scheduler."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from aiohttp import web
 from dkronpy.api.base.access import by, forbidden
 from dkronpy.api.base.describe import STRING, Doc, JsonObject
 from dkronpy.api.base.parameters import Deferred, InBody, JobName
-from dkronpy.api.base.query import InQuery, Named, QueryTexts
+from dkronpy.api.base.query import Alias, InQuery, QueryTexts
 from dkronpy.api.base.requests import read_body
 from dkronpy.api.base.responses import Problem, invalid, no_job
 from dkronpy.api.base.routing import ContextResource, route
@@ -33,13 +33,13 @@ from dkronpy.features.migration.model.move import Observation
 from dkronpy.features.migration.store.comparisons import Comparisons
 from dkronpy.features.migration.store.moves import move_of, roots_of
 
-_LATEST: Final = 2**63 - 1
-_MAX_NODE: Final = 255
-_FEW: Final = 20
-"""Up to so many records are read one by one."""
+_MAX_TIME_NS: Final = 2**63 - 1
+_MAX_NODE_CHARS: Final = 255
+_MAX_SINGLE_READS: Final = 20
+"""For more jobs than this, all comparison records are read at once."""
 
 
-class _Observed(msgspec.Struct, forbid_unknown_fields=True):
+class _ObservationsRequest(msgspec.Struct, forbid_unknown_fields=True):
     observations: list[Observation]
 
 
@@ -48,27 +48,27 @@ _LIMITS: Final[dict[str, JsonObject | None]] = {
     "observations": {"required": ["job", "since", "until"]},
     "observations.problem": None,
     **{f"observations.{field}": {"format": "int64", "minimum": 0} for field in _TIME_FIELDS},
-    **{f"observations.{field}": {"maxLength": _MAX_NODE} for field in ("node", "runs.node")},
+    **{f"observations.{field}": {"maxLength": _MAX_NODE_CHARS} for field in ("node", "runs.node")},
 }
-_ObservationsBody = Annotated[bytes, InBody(_Observed, read_body, required=True, adjust=_LIMITS)]
+_ObservationsBody = Annotated[bytes, InBody(_ObservationsRequest, read_body, required=True, adjust=_LIMITS)]
 _AGREED: Final = InQuery({**STRING, "default": "7d"}, partial(parse_duration, years=True), missing=AGREED_FOR)
 _AgreedFor = Deferred[Annotated[DurationNs, _AGREED, Doc("For how long the sides must agree for a job to be green.")]]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class ComparisonRoutes(ContextResource, tag="jobs"):
     _comparisons: Comparisons
 
     @route("GET /v1/comparisons", Need.VIEW, errors=[404, 503])
     async def comparisons(
-        self, request: web.Request, agreed_for: _AgreedFor, names: Annotated[QueryTexts, Named("job")]
+        self, request: web.Request, agreed_for: _AgreedFor, names: Annotated[QueryTexts, Alias("job")]
     ) -> list[ComparisonShape]:
         """How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come
         first.
 
         job: Only these jobs."""
         if names:
-            jobs = [self._compared(request, name) for name in names]
+            jobs = [self._require_compared(request, name) for name in names]
         else:
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]
         assessments, _ = await self._assess(jobs, agreed_for())
@@ -81,11 +81,11 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         self, request: web.Request, name: JobName, agreed_for: _AgreedFor
     ) -> ComparisonDetailsShape:
         """How the job compares with its old scheduler, with each machine and the newest differences."""
-        job = self._compared(request, name)
+        job = self._require_compared(request, name)
         assessments, records = await self._assess([job], agreed_for())
         output = self._context.visibility(request).allows(Need.OUTPUT, job.name)
-        move = move_of(self._mirror, job.name)
-        return details_shape(job, move, assessments[job.name], records.get(job.name), output=output)
+        migration = move_of(self._mirror, job.name)
+        return details_shape(job, migration, assessments[job.name], records.get(job.name), output=output)
 
     @route("POST /v1/comparisons", Need.EDIT, errors=[404, 503, 507])
     async def add_observations(self, request: web.Request, body: _ObservationsBody) -> None:
@@ -98,23 +98,23 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
         observations.absent: Whether this scheduler doesn't have the job.
         204: They have been compared."""
         try:
-            observations = msgspec.json.decode(body, type=_Observed).observations
+            observations = msgspec.json.decode(body, type=_ObservationsRequest).observations
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise invalid(("", f'{error}: send {{"observations": [...]}}, as dkron compare --log does')) from None
-        for index, seen in enumerate(observations):
-            job = self._compared(request, seen.job)
+        for index, observation in enumerate(observations):
+            job = self._require_compared(request, observation.job)
             if not self._context.visibility(request).allows(Need.EDIT, job.name):
                 raise forbidden(Need.EDIT, job.name)
             if move_of(self._mirror, job.name) is None:
                 raise _not_compared(job.name)
-            if errors := [(f"observations.{index}.{field}", message) for field, message in _faults(seen)]:
+            if errors := [(f"observations.{index}.{field}", message) for field, message in _find_errors(observation)]:
                 raise invalid(*errors)
         await self._comparisons.add(observations, copied=True)
-        for name in dict.fromkeys(seen.job for seen in observations):
+        for name in dict.fromkeys(observation.job for observation in observations):
             self._auditor.note(by(request), Action.IMPORTED, ObjectKind.JOB, name, "old runs")
 
-    def _compared(self, request: web.Request, name: str) -> Job:
-        """Return a job that has a comparison. Raises Problem 404."""
+    def _require_compared(self, request: web.Request, name: str) -> Job:
+        """Return a job that has a comparison. Raises HttpError 404."""
         if not self._context.visibility(request).sees(name):
             raise no_job(name)
         job = self._context.job(name).value
@@ -128,30 +128,34 @@ class ComparisonRoutes(ContextResource, tag="jobs"):
     async def _assess(
         self, jobs: list[Job], agreed_for: DurationNs
     ) -> tuple[dict[str, Assessment], Mapping[str, ComparisonRecord]]:
-        """Return where the jobs stand, and the records that say so."""
-        roots = {job.name: self._roots(job) for job in jobs}
-        moving = {root.name: root for some in roots.values() for root in some}
-        records = await self._comparisons.records(list(moving) if len(moving) <= _FEW else None)
-        now, own = self._now(), dict.fromkeys(moving, NO_COUNTERPART)
-        for name, job in moving.items():
-            if (move := move_of(self._mirror, name)) is not None:
-                own[name] = assess(job, move, records.get(name), agreed_for, now)
-        dependents = {job.name: following(own[root.name] for root in roots[job.name]) for job in jobs if job.parents}
-        return own | dependents, records
+        """Return each job's assessment, and the records behind it. A dependent job is assessed by its root jobs."""
+        roots = {job.name: self._find_roots(job) for job in jobs}
+        all_roots = {root.name: root for some in roots.values() for root in some}
+        records = await self._comparisons.records(list(all_roots) if len(all_roots) <= _MAX_SINGLE_READS else None)
+        now, assessments = self._now(), dict.fromkeys(all_roots, NO_COUNTERPART)
+        for name, job in all_roots.items():
+            if (migration := move_of(self._mirror, name)) is not None:
+                assessments[name] = assess(job, migration, records.get(name), agreed_for, now)
+        dependents = {
+            job.name: following(assessments[root.name] for root in roots[job.name]) for job in jobs if job.parents
+        }
+        return assessments | dependents, records
 
-    def _roots(self, job: Job) -> list[Job]:
-        """Return the compared jobs without parents that start this one, or else the job itself."""
+    def _find_roots(self, job: Job) -> list[Job]:
+        """Return the job's compared ancestors that have no parents, or the job itself if it has no parents."""
         return [root for root in roots_of(self._mirror, job) if self._is_compared(root)] if job.parents else [job]
 
 
-def _faults(seen: Observation) -> Iterator[tuple[str, str]]:
-    if not 0 <= seen.since <= seen.until <= _LATEST:
+def _find_errors(observation: Observation) -> Iterator[tuple[str, str]]:
+    if not 0 <= observation.since <= observation.until <= _MAX_TIME_NS:
         yield "until", "must be a time in ns since the epoch, and not before since"
-    if any(len(node) > _MAX_NODE for node in (seen.node, *(run.node for run in seen.runs))):
-        yield "node", f"may have at most {_MAX_NODE} characters"
-    if not all(0 <= (time or 0) <= _LATEST for run in seen.runs for time in (run.started, run.fire, run.finished)):
+    if any(len(node) > _MAX_NODE_CHARS for node in (observation.node, *(run.node for run in observation.runs))):
+        yield "node", f"may have at most {_MAX_NODE_CHARS} characters"
+    if not all(
+        0 <= (time or 0) <= _MAX_TIME_NS for run in observation.runs for time in (run.started, run.fire, run.finished)
+    ):
         yield "runs", "must have times in ns since the epoch"
-    if not all(abs(run.exit_code or 0) < 2**32 for run in seen.runs):
+    if not all(abs(run.exit_code or 0) < 2**32 for run in observation.runs):
         yield "runs", "must have exit codes of at most 32 bits"
 
 

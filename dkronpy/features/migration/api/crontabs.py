@@ -26,8 +26,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.features.migration.model.pasted import PastedCrontab, PastedLine, PastedLines
 
 _SHOWN_FIRES: Final = 3
-_AT_ONCE: Final = 10
-"""How many lines are checked before other tasks get a turn."""
+_LINES_PER_TURN: Final = 10
 _EXAMPLE: Final = {"example": "30 2 * * * /opt/backup.sh"}
 _CrontabBody = Annotated[PastedCrontab, InBody(required=True, strict=True, adjust={"text": _EXAMPLE})]
 
@@ -65,7 +64,7 @@ class CrontabPreviewShape(msgspec.Struct, frozen=True):
     lines: list[CrontabLineShape]
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class CrontabRoutes(ContextResource, tag="jobs"):
     _read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
     """Converts a crontab, given the existing jobs. Raises SpecError."""
@@ -94,13 +93,16 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         shapes = [
-            self._shape(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
-            async for line in unhurried(lines, _AT_ONCE)
+            self._describe_line(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
+            async for line in unhurried(lines, _LINES_PER_TURN)
         ]
         return CrontabPreviewShape(system, cron.value, question or None, shapes)
 
-    def _shape(self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool) -> CrontabLineShape:
-        """`secrets` are those that the caller may use. `shared` is whether another line has the same name."""
+    def _describe_line(
+        self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool
+    ) -> CrontabLineShape:
+        """Validate a line's job. The caller may use the `secrets`, and `shared` says that another line has the same
+        name."""
         shape = CrontabLineShape(
             line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, []
         )

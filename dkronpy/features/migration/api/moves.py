@@ -1,4 +1,5 @@
-"""/v1/moves and a job's counterpart, take, give-back and switch: move jobs here from other schedulers, and back."""
+"""The routes that cut jobs over from their old scheduler, and roll them back. The counterpart is the same job at the
+old scheduler. Until its cutover, the job here is a shadow, whose fires start nothing."""
 
 from __future__ import annotations
 
@@ -23,29 +24,29 @@ from dkronpy.features.migration.store.moves import Moves, move_of, moving_jobs, 
 
 
 class SwitchRequest(Document, frozen=True, gc=False, omit_defaults=True):
-    """The body of a request to take a job or to give it back."""
+    """The body of a request to cut a job over or to roll it back."""
 
     by_hand: bool = False
     """Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`."""
 
 
 class CutRequest(Document, frozen=True, gc=False, omit_defaults=True):
-    """The body of a request that ends a switch by hand."""
+    """The body of a request that finishes a manual cutover."""
 
     at: Time = None
     """When you did that; now, if it is not given."""
 
 
-_SwitchBody = Annotated[SwitchRequest, InBody(no_synonyms=("by_hand",))]
-_CutBody = Annotated[CutRequest, InBody(no_synonyms=("at",))]
+_CutoverBody = Annotated[SwitchRequest, InBody(no_synonyms=("by_hand",))]
+_FinishBody = Annotated[CutRequest, InBody(no_synonyms=("at",))]
 _CounterpartBody = Annotated[Counterpart, InBody(required=True)]
 
 
 class Side(StrEnum):
-    """Who runs a job that moves."""
+    """Which scheduler runs a job that is being migrated."""
 
     THERE = "there"
-    """Its old scheduler. Here it is a shadow."""
+    """The old scheduler runs the job, and here it is a shadow."""
     TAKING = "taking"
     HERE = "here"
     GIVING_BACK = "giving_back"
@@ -66,30 +67,30 @@ class MoveShape(msgspec.Struct, frozen=True):
     failure: str
     """Why the newest switch was called off."""
     cut: Timestamp | None
-    """Where the newest switch has cut. One side has run the fires up to this time, the other runs the later ones."""
+    """The time of the newest switch. One side has run the fires up to this time, and the other runs the later fires."""
 
 
-def side_of(job: Job, move: Move | None) -> Side:
-    if move is None or move.switch is None:
+def side_of(job: Job, migration: Move | None) -> Side:
+    if migration is None or migration.switch is None:
         return Side.THERE if job.shadow else Side.HERE
     return Side.TAKING if job.shadow else Side.GIVING_BACK
 
 
-def move_shape(job: Job, move: Move) -> MoveShape:
-    switch = move.switch
+def move_shape(job: Job, migration: Move) -> MoveShape:
+    cutover = migration.switch
     return MoveShape(
         job_name=job.name,
-        scheduler=move.counterpart.scheduler,
-        side=side_of(job, move),
-        by_hand=switch is not None and switch.by_hand,
+        scheduler=migration.counterpart.scheduler,
+        side=side_of(job, migration),
+        by_hand=cutover is not None and cutover.by_hand,
         fires_wait_since=time_or_null(job.since if job.waits else None),
-        waiting="" if switch is None else switch.waiting,
-        failure=move.failure,
-        cut=time_or_null(move.cut),
+        waiting="" if cutover is None else cutover.waiting,
+        failure=migration.failure,
+        cut=time_or_null(migration.cut),
     )
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class MoveRoutes(ContextResource, tag="jobs"):
     _moves: Moves
 
@@ -97,7 +98,7 @@ class MoveRoutes(ContextResource, tag="jobs"):
     async def moves(self, request: web.Request) -> list[MoveShape]:
         """The jobs that have a counterpart at an old scheduler, and who runs them. Sorted by name."""
         visible = self._context.visibility(request).jobs
-        return [move_shape(job, move) for job, move in moving_jobs(self._mirror) if job.name in visible]
+        return [move_shape(job, migration) for job, migration in moving_jobs(self._mirror) if job.name in visible]
 
     @route("PUT /v1/jobs/{job}/counterpart", Need.ADMIN, errors=[409, 503, 507])
     async def set_counterpart(self, request: web.Request, job: WritableJob, body: _CounterpartBody) -> None:
@@ -111,23 +112,23 @@ class MoveRoutes(ContextResource, tag="jobs"):
         await self._moves.link(job.name, None, by=by(request))
 
     @route("POST /v1/jobs/{job}/take", Need.EDIT, status=202, errors=[409, 503, 507])
-    async def take_over(self, request: web.Request, job: WritableJob, body: _SwitchBody) -> MoveShape:
+    async def take_over(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveShape:
         """Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
 
         Asking again changes nothing. Dependent jobs move with their parents.
 
         202: The request is stored. `GET /v1/moves` shows its progress."""
-        return await self._ask(request, job, body.by_hand, shadow=False)
+        return await self._request_cutover(request, job, body.by_hand, shadow=False)
 
     @route("POST /v1/jobs/{job}/give-back", Need.EDIT, status=202, errors=[409, 503, 507])
-    async def give_back(self, request: web.Request, job: WritableJob, body: _SwitchBody) -> MoveShape:
+    async def give_back(self, request: web.Request, job: WritableJob, body: _CutoverBody) -> MoveShape:
         """Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
 
         202: The request is stored. `GET /v1/moves` shows its progress."""
-        return await self._ask(request, job, body.by_hand, shadow=True)
+        return await self._request_cutover(request, job, body.by_hand, shadow=True)
 
     @route("POST /v1/jobs/{job}/switch", Need.EDIT, errors=[409, 503, 507])
-    async def finish_switch(self, request: web.Request, job: WritableJob, body: _CutBody) -> MoveShape:
+    async def finish_switch(self, request: web.Request, job: WritableJob, body: _FinishBody) -> MoveShape:
         """End a switch by hand, after you have stopped or started the job at its old scheduler.
 
         200: The job is on the other side."""
@@ -135,7 +136,7 @@ class MoveRoutes(ContextResource, tag="jobs"):
         if body.at is not None and body.at > now:
             raise invalid(("at", "is in the future: write when you have switched the old scheduler"))
         await self._moves.end_by_hand(job.name, now if body.at is None else body.at, by=by(request))
-        return self._answer(job.name)
+        return self._describe(job.name)
 
     @route("DELETE /v1/jobs/{job}/switch", Need.EDIT, errors=[409, 503, 507])
     async def cancel_switch(self, request: web.Request, job: WritableJob) -> MoveShape:
@@ -143,22 +144,22 @@ class MoveRoutes(ContextResource, tag="jobs"):
 
         200: The job stays on its side."""
         await self._moves.end_by_hand(job.name, None, by=by(request))
-        return self._answer(job.name)
+        return self._describe(job.name)
 
-    async def _ask(self, request: web.Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveShape:
-        """Request a switch. A dependent job needs none, if its roots go the same way."""
+    async def _request_cutover(self, request: web.Request, job: Job, by_hand: bool, *, shadow: bool) -> MoveShape:
+        """Request a cutover, or with `shadow` a rollback. A dependent job only follows its ancestors."""
         if not job.parents or move_of(self._mirror, job.name) is None:
             await self._moves.ask(job.name, shadow=shadow, by=by(request), by_hand=by_hand)
-            return self._answer(job.name)
-        going = (Side.THERE, Side.GIVING_BACK) if shadow else (Side.HERE, Side.TAKING)
+            return self._describe(job.name)
+        target_sides = (Side.THERE, Side.GIVING_BACK) if shadow else (Side.HERE, Side.TAKING)
         for root in roots_of(self._mirror, job):
-            if side_of(root, move_of(self._mirror, root.name)) not in going:
+            if side_of(root, move_of(self._mirror, root.name)) not in target_sides:
                 named = repr(root.name) if root.name in self._context.visibility(request).jobs else "another job"
                 raise Problem(409, f"job {job.name!r} runs after {named}, and moves with it: switch that one")
-        return self._answer(job.name)
+        return self._describe(job.name)
 
-    def _answer(self, name: str) -> MoveShape:
-        job, move = self._context.job(name).value, move_of(self._mirror, name)
-        if move is None:
+    def _describe(self, name: str) -> MoveShape:
+        job, migration = self._context.job(name).value, move_of(self._mirror, name)
+        if migration is None:
             raise Problem(409, f"job {name!r} no longer has an old scheduler")
-        return move_shape(job, move)
+        return move_shape(job, migration)

@@ -1,4 +1,4 @@
-"""/v1/comparisons/refresh: has the leader ask the old schedulers now."""
+"""/v1/comparisons/refresh: makes the leader poll the schedulers from which jobs are being migrated."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from dkronpy.core.model.auth.roles import Need
 
 
 class RefreshShape(msgspec.Struct, frozen=True):
-    """How a look at the old schedulers went."""
+    """The result of polling the old schedulers."""
 
     lacking: str
     """Why the comparisons may not be current; empty if they are."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class RefreshRoutes(Resource, tag="jobs"):
     _refresh: Callable[[], Awaitable[str]]
     """Has the leader poll the old schedulers, and returns why the comparisons may be stale, or an empty text."""

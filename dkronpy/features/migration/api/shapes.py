@@ -1,4 +1,5 @@
-"""The answers about comparisons."""
+"""The response objects of /v1/comparisons. "Here" is this cluster, and "there" is the scheduler that a job comes
+from."""
 
 from __future__ import annotations
 
@@ -9,6 +10,7 @@ import msgspec
 from dkronpy.api.base.shapes import Timestamp, one_of, seconds_or_null, time_or_null
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.api.moves import MoveShape, Side, move_shape, side_of
 from dkronpy.features.migration.compare.assessing import Assessment, ComparisonStatus, tally_of
 from dkronpy.features.migration.compare.words import sentence
@@ -56,9 +58,9 @@ class ComparisonCountsShape(msgspec.Struct, frozen=True):
     results: int
     """Runs whose exit code or output was compared."""
     exit_code: int
-    """Those of them with another exit code."""
+    """The compared runs whose exit codes differ."""
     output: int
-    """Those of them with another output."""
+    """The compared runs whose outputs differ."""
 
 
 class MismatchShape(msgspec.Struct, frozen=True):
@@ -139,56 +141,59 @@ class ComparisonDetailsShape(ComparisonShape, frozen=True):
 
     machines: list[ComparedMachineShape]
     differences: list[MismatchShape]
-    """The newest ones, newest first."""
+    """The newest differences, newest first."""
     outputs: ComparedOutputsShape | None
-    """The newest that were not the same; null if your roles don't show output."""
+    """The newest outputs that differed; null if your roles don't show output."""
 
 
-def comparison_shape(job: Job, move: Move | None, assessment: Assessment) -> ComparisonShape:
+def comparison_shape(job: Job, migration: Move | None, assessment: Assessment) -> ComparisonShape:
     return ComparisonShape(
         job=job.name,
         status=assessment.status,
         summary=assessment.summary,
-        difference=None if assessment.mismatch is None else _mismatch(assessment.mismatch),
+        difference=None if assessment.mismatch is None else _describe_mismatch(assessment.mismatch),
         notes=list(assessment.notes),
-        counts=_counts(assessment.tally),
+        counts=_describe_counts(assessment.tally),
         agreed_seconds=round(assessment.agreed / 1e9, 3),
-        since=None if move is None else rfc3339(move.since),
+        since=None if migration is None else rfc3339(migration.since),
         watched_until=time_or_null(max((lane.until for lane in assessment.lanes.values() if lane.start), default=0)),
-        side=side_of(job, move),
+        side=side_of(job, migration),
         follows=list(job.parents),
-        counterpart=None if move is None else msgspec.convert(move.counterpart, CounterpartShape, from_attributes=True),
-        move=None if move is None else move_shape(job, move),
+        counterpart=None
+        if migration is None
+        else msgspec.convert(migration.counterpart, CounterpartShape, from_attributes=True),
+        move=None if migration is None else move_shape(job, migration),
     )
 
 
 def details_shape(
-    job: Job, move: Move | None, assessment: Assessment, record: ComparisonRecord | None, *, output: bool
+    job: Job, migration: Move | None, assessment: Assessment, record: ComparisonRecord | None, *, output: bool
 ) -> ComparisonDetailsShape:
-    """With `output`, the caller may see the job's output."""
-    pair, cut = record.outputs if record is not None and output else None, 0 if move is None else move.cut
+    """Return a comparison with its details. `output` says whether the caller may see the job's output."""
+    pair = record.outputs if record is not None and output else None
+    cutover_time = 0 if migration is None else migration.cut
     return ComparisonDetailsShape(
-        *msgspec.structs.astuple(comparison_shape(job, move, assessment)),
-        machines=[_machine(node, lane, cut) for node, lane in sorted(assessment.lanes.items())],
-        differences=[_mismatch(mismatch) for mismatch in reversed(assessment.mismatches)],
+        *msgspec.structs.astuple(comparison_shape(job, migration, assessment)),
+        machines=[_describe_machine(node, lane, cutover_time) for node, lane in sorted(assessment.lanes.items())],
+        differences=[_describe_mismatch(mismatch) for mismatch in reversed(assessment.mismatches)],
         outputs=None if pair is None else ComparedOutputsShape(rfc3339(pair.fire), pair.there, pair.here),
     )
 
 
-def _counts(tally: Tally) -> ComparisonCountsShape:
+def _describe_counts(tally: Tally) -> ComparisonCountsShape:
     return ComparisonCountsShape(**msgspec.structs.asdict(tally))
 
 
-def _mismatch(mismatch: Mismatch) -> MismatchShape:
+def _describe_mismatch(mismatch: Mismatch) -> MismatchShape:
     offset = seconds_or_null(mismatch.offset or None)
     return MismatchShape(rfc3339(mismatch.at), mismatch.kind, mismatch.cause, mismatch.node, offset, sentence(mismatch))
 
 
-def _machine(node: str, lane: Lane, cut: int) -> ComparedMachineShape:
+def _describe_machine(node: str, lane: Lane, cutover_time: TimeNs) -> ComparedMachineShape:
     least, most = lane.delays or (None, None)
     return ComparedMachineShape(
         node=node,
-        counts=_counts(tally_of([lane], cut)),
+        counts=_describe_counts(tally_of([lane], cutover_time)),
         watched_until=time_or_null(lane.start and lane.until),
         timezone=lane.timezone,
         absent=lane.absent,

@@ -1,1 +1,1 @@
-"""The routes that say what a change would do, and those of the timeline."""
+"""The routes that predict what a change would do, and the routes of the timeline."""

@@ -21,7 +21,7 @@ from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.planner.missing_nodes import longest_wait
 from dkronpy.core.planner.timing.fires import ON_TIME, readable_schedule
 from dkronpy.core.schedule.base import END
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.absences import Absence, Fleet
 from dkronpy.features.whatif.forecast.courses import Effect
 
@@ -39,8 +39,8 @@ class ImpactedJobShape(msgspec.Struct, frozen=True, gc=False):
 
 
 class NodeImpactShape(msgspec.Struct, frozen=True):
-    """The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first.
-    Disabled jobs and shadows don't count."""
+    """The jobs that lack nodes if one node is out of service and all others stay as they are, sorted by their next
+    fire. Disabled jobs and shadows don't count."""
 
     no_node: list[ImpactedJobShape]
     """Jobs that no other node can run."""
@@ -68,18 +68,20 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
                     lacking[shortage.effect].append((self._context.job_json.next(stored) or NEVER, job.name, job))
 
         def first(effect: Effect) -> tuple[list[ImpactedJobShape], int]:
-            return [_shape(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(lacking[effect])
+            return [_describe(job, due) for due, _, job in heapq.nsmallest(limit, lacking[effect])], len(
+                lacking[effect]
+            )
 
         return NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES))
 
     def _fleet_without(self, absent: Member) -> Fleet:
-        """Return a fleet in which the node is usually in service, but away for good."""
+        """Return the nodes for a forecast in which this node, whatever its real state, goes out of service for good."""
         name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
         members = [node, *(member for member in self._cluster.members() if member.name != name)]
         return Fleet(members, self._mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
 
 
-def _shape(job: Job, due: int) -> ImpactedJobShape:
+def _describe(job: Job, due: TimeNs) -> ImpactedJobShape:
     fire = None if due == NEVER else due
     wait = longest_wait(job, readable_schedule(job), Trigger.SCHEDULE if fire else Trigger.MANUAL)
     return ImpactedJobShape(job.name, time_or_null(fire), wait / SECOND if wait > ON_TIME else 0)

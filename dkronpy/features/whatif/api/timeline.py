@@ -1,5 +1,5 @@
-"""/v1/timeline: past runs and fires to come as bars, their overlaps, and what moving a fire would do. Writes
-nothing."""
+"""/v1/timeline: shows past runs and upcoming fires (due times) as bars, their overlaps, and what moving a fire would
+do. Each row, or track, is a job, a node or a concurrency group. These routes write nothing."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.context import Context
 from dkronpy.api.base.parameters import Deferred, InBody
-from dkronpy.api.base.query import Named, QueryText, QueryTexts, QueryTime, choice, integer, with_default
+from dkronpy.api.base.query import Alias, QueryText, QueryTexts, QueryTime, choice, integer, with_default
 from dkronpy.api.base.responses import JsonResponse, answer, invalid, no_job
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.shapes import seconds_or_null, time_or_null
@@ -32,7 +32,7 @@ from dkronpy.core.schedule.base import END
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Name, Time
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import DAY, MINUTE, TimeNs
+from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs
 from dkronpy.features.whatif.api.timeline_shapes import (
     ComingOverlapsShape,
     TimelineBarShape,
@@ -55,19 +55,16 @@ MAX_DAYS: Final = 32
 MAX_ROWS: Final = 100
 MAX_CELLS: Final = 1000
 MAX_RUNS: Final = 50_000
-"""How many executions are read for one answer …"""
 MAX_RUNS_OF_ROW: Final = 10_000
-"""… and for one row."""
 AHEAD: Final = 7 * DAY
-"""The shortest time (ns) that is searched for overlaps."""
 
 
 class Axis(NamedTuple):
-    """The period [start, end), and the shortest time that the viewer can tell apart, all in ns."""
+    """The period [start, end), and the shortest time that the viewer can tell apart."""
 
-    start: int
-    end: int
-    cell: int
+    start: TimeNs
+    end: TimeNs
+    cell: DurationNs
 
 
 class _Rescheduling(Document, frozen=True, gc=False):
@@ -82,16 +79,16 @@ class _Rescheduling(Document, frozen=True, gc=False):
     """Replaces the job's `schedule`."""
 
 
-class _AxisParameters(msgspec.Struct):
-    start: Annotated[QueryTime, Named("from")]
+class _AxisQuery(msgspec.Struct):
+    start: Annotated[QueryTime, Alias("from")]
     """Default: six hours ago."""
-    end: Annotated[QueryTime, Named("to")]
+    end: Annotated[QueryTime, Alias("to")]
     """From a minute to 32 days after `from`. Default: one day."""
     cells: Deferred[Annotated[int, with_default(integer(10, MAX_CELLS), 500)]]
     """Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts."""
 
 
-class _TimelineFilters(JobFilters):
+class _RowFilters(JobFilters):
     job: QueryTexts
     """Only these jobs."""
     node: QueryText
@@ -102,12 +99,12 @@ class _RowPage(msgspec.Struct, kw_only=True):
     offset: Annotated[int, integer()] = 0
     """How many rows to skip."""
     limit: Annotated[int, integer(1, MAX_ROWS)] = 50
-    filters: _TimelineFilters
+    filters: _RowFilters
 
 
-_RowKind = Annotated[TrackKind, with_default(choice(TrackKind, None, "job, node or group"), TrackKind.JOB), Named("by")]
+_RowKind = Annotated[TrackKind, with_default(choice(TrackKind, None, "job, node or group"), TrackKind.JOB), Alias("by")]
 _ReschedulingBody = Annotated[_Rescheduling, InBody(required=True, strict=True)]
-_DOCUMENTED: Final = ("from", "to", "search", "job", "node", "group")
+_COMMON_PARAMETERS: Final = ("from", "to", "search", "job", "node", "group")
 
 
 class TimelineRoutes(ContextResource, tag="schedules"):
@@ -115,22 +112,22 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         super().__init__(context)
         self._row_turns, self._overlap_turns = Turns(), Turns()
 
-    @route("GET /v1/timeline", Need.VIEW, documented=(*_DOCUMENTED, "by", "cells", "offset", "limit"))
+    @route("GET /v1/timeline", Need.VIEW, documented=(*_COMMON_PARAMETERS, "by", "cells", "offset", "limit"))
     async def timeline(
-        self, request: web.Request, kind: _RowKind, period: _AxisParameters, read_page: Deferred[_RowPage]
+        self, request: web.Request, kind: _RowKind, period: _AxisQuery, read_page: Deferred[_RowPage]
     ) -> JsonResponse[TimelinePageShape]:
         """Past runs and fires to come as bars, in rows by job, node or concurrency group.
 
         Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
         Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one
         row."""
-        outlook = self._outlook(request)
-        done = self._row_turns.done
-        axis = _axis(period, outlook.now)
+        snapshot = self._take_snapshot(request)
+        run_sliced = self._row_turns.done
+        axis = _resolve_axis(period, snapshot.now)
         query = read_page()
         filters = query.filters
-        jobs = await done(self._chosen(request, outlook, kind, filters))
-        tracks = await done(outlook.tracks(kind, jobs.values()))
+        jobs = await run_sliced(self._select_jobs(request, snapshot, kind, filters))
+        tracks = await run_sliced(snapshot.tracks(kind, jobs.values()))
         if kind is TrackKind.NODE and not (filters.search or any(filters.job[:1])):
             tracks = {
                 each.name: Track(kind, each.name) for each in self._context.surroundings(request).members
@@ -138,63 +135,62 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         only = {TrackKind.NODE: filters.node, TrackKind.GROUP: filters.group}.get(kind, "")
         names = sorted(name for name in tracks if only in ("", name))
         page = [tracks[name] for name in names[query.offset : query.offset + query.limit]]
-        forecast = await done(outlook.forecast(page, axis.start, axis.end, axis.cell))
+        forecast = await run_sliced(snapshot.forecast(page, axis.start, axis.end, axis.cell))
         rows: list[TimelineRowShape] = []
-        left = MAX_RUNS
+        budget = MAX_RUNS
         for index, track in enumerate(page):
-            most = min(left // (len(page) - index), MAX_RUNS_OF_ROW)
+            # Each row gets an equal share of the remaining budget, so one frequent job can't use it all.
+            most = min(budget // (len(page) - index), MAX_RUNS_OF_ROW)
             among = jobs if kind is TrackKind.NODE else track.jobs
-            runs, known_from = await self._runs(outlook, track, among, axis, most)
-            left -= min(len(runs), most)
-            rows.append(await done(_row(outlook, track, axis, runs, known_from, forecast)))
-        shape = TimelinePageShape(kind, rfc3339(axis.start), rfc3339(axis.end), rfc3339(outlook.now), len(names), rows)
+            runs, known_from = await self._read_runs(snapshot, track, among, axis, most)
+            budget -= min(len(runs), most)
+            rows.append(await run_sliced(_build_row(snapshot, track, axis, runs, known_from, forecast)))
+        shape = TimelinePageShape(kind, rfc3339(axis.start), rfc3339(axis.end), rfc3339(snapshot.now), len(names), rows)
         response = answer(request, shape)
         response.enable_compression()
         return response
 
-    @route("GET /v1/timeline/overlaps", Need.VIEW, documented=_DOCUMENTED)
+    @route("GET /v1/timeline/overlaps", Need.VIEW, documented=_COMMON_PARAMETERS)
     async def coming_overlaps(
-        self,
-        request: web.Request,
-        period: _AxisParameters,
-        kind: Deferred[_RowKind],
-        filters: Deferred[_TimelineFilters],
+        self, request: web.Request, period: _AxisQuery, kind: Deferred[_RowKind], filters: Deferred[_RowFilters]
     ) -> ComingOverlapsShape:
         """Where jobs will overlap if they take their usual time.
 
         The filters select jobs of which one must take part. Only jobs that the caller may see are considered."""
-        outlook = self._outlook(request)
-        axis = _axis(period, outlook.now)
-        jobs = await self._overlap_turns.done(self._chosen(request, outlook, kind(), filters()))
-        return await self._overlaps(outlook, jobs, axis)
+        snapshot = self._take_snapshot(request)
+        axis = _resolve_axis(period, snapshot.now)
+        jobs = await self._overlap_turns.done(self._select_jobs(request, snapshot, kind(), filters()))
+        return await self._find_overlaps(snapshot, jobs, axis)
 
     @route("POST /v1/timeline/preview", Need.VIEW, errors=[404])
     async def preview_timeline(
-        self, request: web.Request, body: _ReschedulingBody, period: _AxisParameters
+        self, request: web.Request, body: _ReschedulingBody, period: _AxisQuery
     ) -> TimelinePreviewShape:
         """Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
 
         body: Either `fire` and `to`, or `schedule`.
         200: The job with the new schedule."""
-        before = self._outlook(request)
-        axis = _axis(period, before.now)
+        before = self._take_snapshot(request)
+        axis = _resolve_axis(period, before.now)
         if (old := before.jobs.get(body.job)) is None:
             raise no_job(body.job)
-        job = _wished(old, body)
+        job = _apply_rescheduling(old, body)
         after = dataclasses.replace(before, jobs={**before.jobs, job.name: job})
         track = Track(TrackKind.JOB, job.name, jobs={job.name: True})
         forecast = await self._row_turns.done(after.forecast([track], axis.start, axis.end, axis.cell))
-        was, now = old.document(), job.document()
+        current, proposed = old.document(), job.document()
         shape = TimelinePreviewShape(
-            changes={field: now[field] for field in ("schedule", "schedules") if now[field] != was[field]},
+            changes={
+                field: proposed[field] for field in ("schedule", "schedules") if proposed[field] != current[field]
+            },
             description=description(job),
-            bars=await self._row_turns.done(_bars(after, forecast.fires.get(job.name, ()), axis)),
-            before=await self._overlaps(before, track.jobs, axis),
-            after=await self._overlaps(after, track.jobs, axis),
+            bars=await self._row_turns.done(_build_bars(after, forecast.fires.get(job.name, ()), axis)),
+            before=await self._find_overlaps(before, track.jobs, axis),
+            after=await self._find_overlaps(after, track.jobs, axis),
         )
         return shape
 
-    def _outlook(self, request: web.Request) -> Outlook:
+    def _take_snapshot(self, request: web.Request) -> Outlook:
         mirror = self._mirror
         return Outlook(
             jobs={name: stored.value for name, stored in self._context.visibility(request).jobs.items()},
@@ -205,33 +201,34 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             now=self._now(),
         )
 
-    def _chosen(
-        self, request: web.Request, outlook: Outlook, kind: TrackKind, filters: _TimelineFilters
+    def _select_jobs(
+        self, request: web.Request, snapshot: Outlook, kind: TrackKind, filters: _RowFilters
     ) -> Work[dict[str, Job]]:
         """Return the jobs that the query asks for, by name. On a node's own row, past runs of any job count."""
         names = set(filters.job) - {""}
         node = "" if kind is TrackKind.NODE else filters.node
         jobs: dict[str, Job] = {}
         for stored in filters.select(request, self._context):
-            job = outlook.jobs.get(stored.value.name)
-            if job and (not names or job.name in names) and (not node or node in outlook.homes(TrackKind.NODE, job)[0]):
+            job = snapshot.jobs.get(stored.value.name)
+            is_named = not names or stored.value.name in names
+            if job and is_named and (not node or node in snapshot.homes(TrackKind.NODE, job)[0]):
                 jobs[job.name] = job
             yield
         return jobs
 
-    async def _runs(
-        self, outlook: Outlook, track: Track, jobs: Collection[str], axis: Axis, most: int
-    ) -> tuple[list[Execution], int | None]:
-        """Return the newest executions of these jobs that may take time on the track, and the time (ns) before which
-        some are missing."""
+    async def _read_runs(
+        self, snapshot: Outlook, track: Track, jobs: Collection[str], axis: Axis, most: int
+    ) -> tuple[list[Execution], TimeNs | None]:
+        """Return the newest executions of these jobs that may show on the track. If there are more than `most`, also
+        return the time before which they are missing."""
         node = track.name if track.kind is TrackKind.NODE else None
         in_flight = self._mirror.executions
         runs = [stored.value for name in in_flight.keys() & jobs for stored in in_flight[name].values()]
         runs = [run for run in runs if not run.state.final and node in (None, run.node)]
-        if axis.start > outlook.now:
+        if axis.start > snapshot.now:
             return runs, None
         # Executions are found by when they were due, so long ones must be looked for before the period.
-        longest = max((outlook.state(name).longest for name in track.jobs), default=0)
+        longest = max((snapshot.state(name).longest for name in track.jobs), default=0)
         query = Query(node=node, since=max(axis.start - 2 * longest - DAY // 4, 0), until=axis.end)
         if track.kind is TrackKind.JOB:
             query = replace(query, job=track.name)
@@ -241,18 +238,18 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         cut = None if complete or newest[-1].group < axis.start else newest[-1].group
         return [*{run.key: run for run in (*runs, *newest)}.values()], cut
 
-    async def _overlaps(self, outlook: Outlook, names: Collection[str], axis: Axis) -> ComingOverlapsShape:
-        start = max(axis.start, outlook.now)
+    async def _find_overlaps(self, snapshot: Outlook, names: Collection[str], axis: Axis) -> ComingOverlapsShape:
+        start = max(axis.start, snapshot.now)
         end = min(max(axis.end, start + AHEAD), END)
-        search = coming_overlaps(outlook, [*self._mirror.in_flight()], names, start, end)
-        return overlaps_shape(outlook, start, end, *await self._overlap_turns.done(search))
+        search = coming_overlaps(snapshot, [*self._mirror.in_flight()], names, start, end)
+        return overlaps_shape(snapshot, start, end, *await self._overlap_turns.done(search))
 
 
 # ---- Requests.
 
 
-def _axis(period: _AxisParameters, now: TimeNs) -> Axis:
-    """Read the period, and into how many cells it is divided. Raises Problem 400."""
+def _resolve_axis(period: _AxisQuery, now: TimeNs) -> Axis:
+    """Read the period, and into how many cells it is divided. Raises HttpError 400."""
     start = period.start or now - DAY // 4
     end = period.end or min(start + DAY, END)
     if not MINUTE <= end - start <= MAX_DAYS * DAY:
@@ -260,21 +257,21 @@ def _axis(period: _AxisParameters, now: TimeNs) -> Axis:
     return Axis(start, end, (end - start) // period.cells())
 
 
-def _wished(job: Job, wish: _Rescheduling) -> Job:
-    """Return the job as it would be. Raises Problem 400."""
+def _apply_rescheduling(job: Job, change: _Rescheduling) -> Job:
+    """Return the job with the requested schedule. Raises HttpError 400."""
     if job.dependency is not None:
         raise invalid(("job", "runs after other jobs: move one of these"))
-    if wish.schedule:
-        if wish.fire is not None or wish.to is not None:
+    if change.schedule:
+        if change.fire is not None or change.to is not None:
             raise invalid(("schedule", "can't be combined with fire and to: send one or the other"))
-        job = replace(job, schedule=wish.schedule)
+        job = replace(job, schedule=change.schedule)
         if errors := timing(job)[1]:
             raise invalid(*errors)
         return job
-    if wish.fire is None or wish.to is None:
-        raise invalid(("fire" if wish.fire is None else "to", "is missing: send fire and to, or a schedule"))
+    if change.fire is None or change.to is None:
+        raise invalid(("fire" if change.fire is None else "to", "is missing: send fire and to, or a schedule"))
     try:
-        return job if wish.fire == wish.to else rescheduled(job, wish.fire, wish.to)
+        return job if change.fire == change.to else rescheduled(job, change.fire, change.to)
     except ScheduleError as error:
         raise invalid(("fire" if error.field == "fire" else "to", str(error))) from None
 
@@ -282,35 +279,40 @@ def _wished(job: Job, wish: _Rescheduling) -> Job:
 # ---- Rows.
 
 
-def _row(
-    outlook: Outlook, track: Track, axis: Axis, runs: Sequence[Execution], known_from: int | None, forecast: Forecast
+def _build_row(
+    snapshot: Outlook,
+    track: Track,
+    axis: Axis,
+    runs: Sequence[Execution],
+    known_from: TimeNs | None,
+    forecast: Forecast,
 ) -> Work[TimelineRowShape]:
-    stretches = (yield from outlook.past(track, runs)) + (yield from forecast.on(track))
+    stretches = (yield from snapshot.past(track, runs)) + (yield from forecast.on(track))
     stretches = [each for each in stretches if each.end >= axis.start and each.start < axis.end]
     stretches.sort(key=attrgetter("start"))
-    overlaps = yield from crowds(track, stretches, outlook.jobs)
-    job = outlook.jobs[track.name] if track.kind is TrackKind.JOB else None
+    overlaps = yield from crowds(track, stretches, snapshot.jobs)
+    job = snapshot.jobs[track.name] if track.kind is TrackKind.JOB else None
     return TimelineRowShape(
         name=track.name,
-        note="" if job is None else _note(job),
-        usual_seconds=None if job is None else seconds_or_null(outlook.usual(job.name) or None),
+        note="" if job is None else _describe_schedule(job),
+        usual_seconds=None if job is None else seconds_or_null(snapshot.usual(job.name) or None),
         places=track.places,
-        bars=(yield from _bars(outlook, stretches, axis)),
+        bars=(yield from _build_bars(snapshot, stretches, axis)),
         overlaps=period_shapes(joined(((crowd.cause.start, crowd.end) for crowd in overlaps), axis.cell)),
         known_from=time_or_null(known_from),
         known_until=time_or_null(forecast.known_until(track)),
     )
 
 
-def _bars(outlook: Outlook, stretches: Iterable[Stretch], axis: Axis) -> Work[list[TimelineBarShape]]:
+def _build_bars(snapshot: Outlook, stretches: Iterable[Stretch], axis: Axis) -> Work[list[TimelineBarShape]]:
     shapes: list[TimelineBarShape] = []
     for bar in (yield from bars(stretches, axis.cell)):
-        shapes.append(bar_shape(bar, outlook))
+        shapes.append(bar_shape(bar, snapshot))
         yield
     return shapes
 
 
-def _note(job: Job) -> str:
+def _describe_schedule(job: Job) -> str:
     if job.disabled or job.shadow:
         return "Disabled" if job.disabled else "Shadow"
     if job.dependency is not None:

@@ -1,4 +1,4 @@
-"""The answers of /v1/timeline."""
+"""The response objects of /v1/timeline, which shows runs and upcoming fires (due times) as bars."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from dkronpy.api.base.shapes import Timestamp, one_of, seconds_or_null, time_or_
 from dkronpy.core.model.job import Concurrency
 from dkronpy.core.model.runs.execution import State
 from dkronpy.core.values.times import rfc3339
+from dkronpy.core.values.units import TimeNs
 from dkronpy.features.whatif.timeline.bars import Bar
 from dkronpy.features.whatif.timeline.overlaps import Overlap
 from dkronpy.features.whatif.timeline.tracks import COMING, POSSIBLE, Outlook, TrackKind
@@ -60,7 +61,7 @@ class TimelineRowShape(msgspec.Struct, frozen=True):
     usual_seconds: float | None
     """For a job: the median duration of its last five successful runs, or the longest while there are fewer."""
     places: int
-    """How many runs at a time are no overlap."""
+    """How many runs may be in flight at once before that counts as an overlap."""
     bars: list[TimelineBarShape]
     """In the order of time."""
     overlaps: list[TimelinePeriodShape]
@@ -105,7 +106,7 @@ class ComingOverlapShape(msgspec.Struct, frozen=True):
 
 
 class ComingOverlapsShape(msgspec.Struct, frozen=True, rename={"start": "from"}):
-    """The overlaps in the part of a period that is still to come, but in at least seven days."""
+    """The overlaps in the future part of a period. At least seven days are searched."""
 
     start: Timestamp
     to: Timestamp
@@ -149,12 +150,12 @@ def bar_shape(bar: Bar, outlook: Outlook) -> TimelineBarShape:
     )
 
 
-def period_shapes(periods: Iterable[tuple[int, int]]) -> list[TimelinePeriodShape]:
+def period_shapes(periods: Iterable[tuple[TimeNs, TimeNs]]) -> list[TimelinePeriodShape]:
     return [TimelinePeriodShape(rfc3339(start), rfc3339(end)) for start, end in periods]
 
 
 def overlaps_shape(
-    outlook: Outlook, start: int, end: int, overlaps: Sequence[Overlap], known_until: int | None
+    outlook: Outlook, start: TimeNs, end: TimeNs, overlaps: Sequence[Overlap], known_until: TimeNs | None
 ) -> ComingOverlapsShape:
     shapes = [
         ComingOverlapShape(

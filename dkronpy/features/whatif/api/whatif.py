@@ -27,7 +27,7 @@ from dkronpy.core.schedule.base import END
 from dkronpy.core.schedule.zones import with_offsets, zone
 from dkronpy.core.values.fields import SpecError, validated
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import DAY, SECOND
+from dkronpy.core.values.units import DAY, SECOND, TimeNs
 from dkronpy.features.whatif.api.whatif_shapes import BusiestShape, WhatIfShape, busiest_shape, whatif_shape
 from dkronpy.features.whatif.forecast.absences import Absence, Fleet
 from dkronpy.features.whatif.forecast.courses import Effect
@@ -37,10 +37,10 @@ from dkronpy.features.whatif.model import WhatIfRequest
 DEFAULT_DAYS: Final = 31
 MAX_DAYS: Final = 366
 PATIENCE: Final = 8.0
-"""For how many seconds the fires of the changed jobs are searched."""
+"""How long the fires of the changed jobs are searched."""
 PATIENCE_WITH_OTHERS: Final = 2.0
-"""For how many seconds those of all other jobs are, which only the busiest minutes need."""
-_TIMING: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
+"""How long the fires of all other jobs are searched, which are only needed for the busiest minutes."""
+_TIMING_EFFECTS: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
 _SCHEMAS: Final = BULK_SCHEMAS | {"away.nodes": {"minItems": 1}}
 _WhatIfBody = Annotated[object, InBody(WhatIfRequest, read_bulk_json, required=True, strict=True, adjust=_SCHEMAS)]
 
@@ -63,23 +63,23 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         from: The default and the earliest is now.
         to: At most 366 days after `from`. By default 31 days after it, or at the end of `away` if that is later.
         busiest: How many of the busiest minutes to return."""
-        question = _question(as_object(body))
-        members = self._members(request)
-        start, end = _period(question, self._now())
-        fleet = Fleet(members, self._mirror.drains, _absences(question, members, start, end))
-        before, after = await self._scenarios(request, question)
-        prospect = Prospect(before, after, fleet, start, end)
-        jobs = await self._turns.done(prospect.jobs(_patience(request, PATIENCE)))
-        dependents = await self._turns.done(prospect.dependents(jobs))
+        spec = _parse_request(as_object(body))
+        members = self._relevant_members(request)
+        start, end = _resolve_period(spec, self._now())
+        fleet = Fleet(members, self._mirror.drains, _resolve_absences(spec, members, start, end))
+        before, after = await self._build_scenarios(request, spec)
+        forecast = Prospect(before, after, fleet, start, end)
+        jobs = await self._turns.done(forecast.jobs(_make_time_limit(request, PATIENCE)))
+        dependents = await self._turns.done(forecast.dependents(jobs))
         busiest: BusiestShape | None = None
-        if question.busiest and any(not _TIMING.isdisjoint(job.effects.counts) for job in jobs):
-            counting = prospect.busiest(question.busiest, _patience(request, PATIENCE_WITH_OTHERS))
+        if spec.busiest and any(not _TIMING_EFFECTS.isdisjoint(job.effects.counts) for job in jobs):
+            counting = forecast.busiest(spec.busiest, _make_time_limit(request, PATIENCE_WITH_OTHERS))
             busiest = busiest_shape(*await self._turns.done(counting))
-        shaping = whatif_shape(before, after, (start, prospect.end, end), jobs, dependents, busiest)
+        shaping = whatif_shape(before, after, (start, forecast.end, end), jobs, dependents, busiest)
         return await self._turns.done(shaping)
 
-    def _members(self, request: web.Request) -> Sequence[Member]:
-        """Return the nodes that the caller may see, and those on which their stored jobs run all the same."""
+    def _relevant_members(self, request: web.Request) -> Sequence[Member]:
+        """Return the nodes that the caller may see, and the hidden nodes on which the caller's stored jobs run."""
         members, seen = self._cluster.members(), self._context.surroundings(request).members
         if len(seen) == len(members):
             return members
@@ -94,48 +94,48 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         names = {member.name for member in (*seen, *used)}
         return [member for member in members if member.name in names]
 
-    async def _scenarios(self, request: web.Request, question: WhatIfRequest) -> tuple[Scenario, Scenario]:
+    async def _build_scenarios(self, request: web.Request, spec: WhatIfRequest) -> tuple[Scenario, Scenario]:
         """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises
         SpecError."""
         context, visibility = self._context, self._context.visibility(request)
-        calendars = (context.calendars.keys() | question.calendars.keys()) - {*question.deleted_calendars}
-        checked, _ = await checked_jobs(context, visibility, question.jobs, calendars)
+        calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
+        checked, _ = await checked_jobs(context, visibility, spec.jobs, calendars)
         before = Scenario({name: stored.value for name, stored in visibility.jobs.items()}, context.exclusions)
         errors = [
-            *_undeletable("job", question.deleted_jobs, before.jobs, checked),
-            *_undeletable("calendar", question.deleted_calendars, context.calendars, question.calendars),
+            *_deletion_errors("job", spec.deleted_jobs, before.jobs, checked),
+            *_deletion_errors("calendar", spec.deleted_calendars, context.calendars, spec.calendars),
         ]
         if errors:
             raise SpecError(errors[:MAX_ERRORS])
-        records = (await with_calendars(context, question.calendars)).records
+        records = (await with_calendars(context, spec.calendars)).records
         jobs = {**before.jobs, **{name: each.job for name, each in checked.items()}}
-        for name in question.deleted_jobs:
+        for name in spec.deleted_jobs:
             jobs.pop(name, None)
-        if question.timezone:
+        if spec.timezone:
             jobs = {
-                name: job if job.timezone else replace(job, timezone=question.timezone)
+                name: job if job.timezone else replace(job, timezone=spec.timezone)
                 async for name, job in unhurried(jobs.items())
             }
         return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
 
 
-def _patience(request: web.Request, seconds: float) -> Callable[[], bool]:
+def _make_time_limit(request: web.Request, seconds: float) -> Callable[[], bool]:
     """Return a function that tells whether to go on: for this long, and only while the client waits."""
     until = time.monotonic() + seconds
     return lambda: time.monotonic() < until and request.transport is not None
 
 
-def _question(body: dict[str, Any]) -> WhatIfRequest:
+def _parse_request(body: dict[str, Any]) -> WhatIfRequest:
     """Read the body. Times without an offset are in the cluster's zone. Raises SpecError."""
     if unknown := unknown_fields(WhatIfRequest, body):
         raise SpecError(unknown)
     if isinstance(body.get("away"), list):
         away = cast("list[object]", body["away"])
         body["away"] = [_with_times(each, f"away.{index}.") for index, each in enumerate(away)]
-    question = validated(WhatIfRequest, _with_times(body, ""))
-    if question.timezone:
-        parse_field("timezone", zone, question.timezone)
-    return question
+    spec = validated(WhatIfRequest, _with_times(body, ""))
+    if spec.timezone:
+        parse_field("timezone", zone, spec.timezone)
+    return spec
 
 
 def _with_times(data: Any, path: str) -> Any:
@@ -149,14 +149,14 @@ def _with_times(data: Any, path: str) -> Any:
     return data | times
 
 
-def _period(question: WhatIfRequest, now: int) -> tuple[int, int]:
-    """Return the period (ns). It begins no earlier than the next second, and by default includes the absences. Raises
+def _resolve_period(spec: WhatIfRequest, now: TimeNs) -> tuple[TimeNs, TimeNs]:
+    """Return the period. It begins no earlier than the next second, and by default includes the absences. Raises
     SpecError."""
-    start = max(question.start or 0, now - now % SECOND + SECOND)
+    start = max(spec.start or 0, now - now % SECOND + SECOND)
     latest = min(start + MAX_DAYS * DAY, END)
-    end = question.end
+    end = spec.end
     if end is None:
-        end = min(max([start + DEFAULT_DAYS * DAY, *(each.end or 0 for each in question.away)]), latest)
+        end = min(max([start + DEFAULT_DAYS * DAY, *(each.end or 0 for each in spec.away)]), latest)
     if end <= start:
         raise SpecError([("to", f"must be after {rfc3339(start)}: the period lies in the future")])
     if end > latest:
@@ -164,10 +164,10 @@ def _period(question: WhatIfRequest, now: int) -> tuple[int, int]:
     return start, end
 
 
-def _absences(question: WhatIfRequest, members: Sequence[Member], start: int, end: int) -> list[Absence]:
+def _resolve_absences(spec: WhatIfRequest, members: Sequence[Member], start: TimeNs, end: TimeNs) -> list[Absence]:
     """Return when which nodes are away. Raises SpecError."""
     known = {member.name for member in members}
-    absences = [Absence(frozenset(each.nodes), each.start or start, each.end or END) for each in question.away]
+    absences = [Absence(frozenset(each.nodes), each.start or start, each.end or END) for each in spec.away]
     errors: list[tuple[str, str]] = []
     for index, (nodes, since, until) in enumerate(absences):
         if unknown := nodes - known:
@@ -181,7 +181,7 @@ def _absences(question: WhatIfRequest, members: Sequence[Member], start: int, en
     return absences
 
 
-def _undeletable(
+def _deletion_errors(
     kind: str, names: Sequence[str], existing: Mapping[str, object], written: Mapping[str, object]
 ) -> Iterator[tuple[str, str]]:
     for index, name in enumerate(names):

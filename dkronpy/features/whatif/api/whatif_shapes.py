@@ -1,4 +1,4 @@
-"""The answer of POST /v1/whatif."""
+"""The response objects of POST /v1/whatif, which predicts how a change would affect the runs of a period."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from dkronpy.api.base.shapes import Timestamp, one_of
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.values.times import rfc3339
-from dkronpy.core.values.units import SECOND
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.courses import Effect, Example
 from dkronpy.features.whatif.forecast.prospect import AffectedDependent, BusyMinute, ChangedRuns, Scenario
 from dkronpy.util.work import Work
@@ -57,7 +57,7 @@ class WhatIfDependentShape(msgspec.Struct, frozen=True):
 
     name: str
     parents: Sequence[str]
-    """Those whose runs change."""
+    """The parents whose runs change."""
     changed: bool
     """Whether the job's own conditions change: it is new, deleted or disabled, or has other parents or calendars."""
     nodes: Annotated[str, one_of(Effect.ELSEWHERE, Effect.FEWER_NODES, Effect.NO_NODE)] | None
@@ -97,7 +97,7 @@ class WhatIfShape(msgspec.Struct, frozen=True, rename={"start": "from"}):
     """Missing if no run comes, goes or moves."""
 
 
-def busiest_shape(end: int, before: Sequence[BusyMinute], after: Sequence[BusyMinute]) -> BusiestShape:
+def busiest_shape(end: TimeNs, before: Sequence[BusyMinute], after: Sequence[BusyMinute]) -> BusiestShape:
     def shapes(minutes: Sequence[BusyMinute]) -> list[BusyMinuteShape]:
         return [BusyMinuteShape(rfc3339(minute.time), minute.before, minute.after) for minute in minutes]
 
@@ -107,38 +107,38 @@ def busiest_shape(end: int, before: Sequence[BusyMinute], after: Sequence[BusyMi
 def whatif_shape(
     before: Scenario,
     after: Scenario,
-    period: tuple[int, int, int],
+    period: tuple[TimeNs, TimeNs, TimeNs],
     jobs: Sequence[ChangedRuns],
     dependents: Sequence[AffectedDependent],
     busiest: BusiestShape | None,
 ) -> Work[WhatIfShape]:
-    """Return the answer. `period` is its start, the end that was reached, and the end that was asked for (ns)."""
+    """Build the response. `period` has its start, the end that the search reached, and the requested end."""
     start, reached, end = period
     totals = Counter[Effect]()
     shapes: list[WhatIfJobShape] = []
-    for name, had, has, effects in jobs:
+    for name, runs_before, runs_after, effects in jobs:
         totals.update(effects.counts)
         old, new = (readable_schedule(job) if (job := each.jobs.get(name)) else None for each in (before, after))
         sample = sorted(example for examples in effects.examples.values() for example in examples)
         shift = UNSET if effects.shifts is None else WhatIfShiftShape(*(ns / SECOND for ns in effects.shifts))
-        examples = [_example(example, old, new) for example in sample]
-        shapes.append(WhatIfJobShape(name, had, has, _every(effects.counts), shift, examples))
+        examples = [_describe_example(example, old, new) for example in sample]
+        shapes.append(WhatIfJobShape(name, runs_before, runs_after, _with_all_effects(effects.counts), shift, examples))
         yield
     affected = [WhatIfDependentShape(*each) for each in dependents]
     return WhatIfShape(
-        rfc3339(start), rfc3339(reached), reached == end, _every(totals), shapes, affected, busiest or UNSET
+        rfc3339(start), rfc3339(reached), reached == end, _with_all_effects(totals), shapes, affected, busiest or UNSET
     )
 
 
-def _every(counts: Mapping[Effect, int]) -> dict[Effect, int]:
+def _with_all_effects(counts: Mapping[Effect, int]) -> dict[Effect, int]:
     return {effect: counts.get(effect, 0) for effect in Effect}
 
 
-def _example(example: Example, old: Schedule | None, new: Schedule | None) -> WhatIfExampleShape:
-    time = _local(old if example.effect in (Effect.REMOVED, Effect.MOVED) else new, example.time)
-    to = UNSET if example.to is None else _local(new, example.to)
+def _describe_example(example: Example, old: Schedule | None, new: Schedule | None) -> WhatIfExampleShape:
+    time = _format_local(old if example.effect in (Effect.REMOVED, Effect.MOVED) else new, example.time)
+    to = UNSET if example.to is None else _format_local(new, example.to)
     return WhatIfExampleShape(example.effect, time, example.runs, to)
 
 
-def _local(schedule: Schedule | None, time: int) -> str:
+def _format_local(schedule: Schedule | None, time: TimeNs) -> str:
     return rfc3339(time) if schedule is None else schedule.zone.at(time).isoformat()

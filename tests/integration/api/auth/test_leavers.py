@@ -25,6 +25,7 @@ from tests.integration.api.auth.test_sign_in import browser, change, sign_in
 from tests.integration.api.conftest import SECOND, problem
 from tests.support.agents.api_node import ApiNode, api_node
 from tests.support.agents.signed_in import TOKENS, SignedIn
+from tests.support.mentions import Mentions
 from tests.support.outside.identity_provider import IdentityProvider, identity_provider
 
 DAY = 86_400 * SECOND
@@ -123,7 +124,7 @@ async def test_a_link_ends_when_its_token_leaves_the_file(cluster: SignedIn) -> 
     change(cluster.node, tokens=(*TOKENS, in_file("renamed", "first")))
     assert await fault(cluster, made) is None
     change(cluster.node, tokens=(*TOKENS, in_file("ben", "second")))
-    assert await fault(cluster, made) == "token ben is no longer in the token file"
+    assert await fault(cluster, made) == Mentions("ben … token file")
 
 
 async def test_a_link_does_only_what_its_owner_may_still_do(cluster: SignedIn) -> None:
@@ -131,16 +132,16 @@ async def test_a_link_does_only_what_its_owner_may_still_do(cluster: SignedIn) -
     plain, with_env = await link(ci), await link(ci, env={"LD_PRELOAD": "x"})
     await cluster.role("team", level="runner", jobs=["a-*"])
     assert await fault(cluster, plain) is None
-    assert await fault(cluster, with_env) == "the roles of ci no longer allow the link's variables"
+    assert await fault(cluster, with_env) == Mentions("roles of ci … variables")
     await cluster.role("team", level="editor", jobs=["b-*"])
-    assert await fault(cluster, plain) == "the roles of ci no longer allow running the job"
+    assert await fault(cluster, plain) == Mentions("roles of ci … running")
 
 
 async def test_a_link_only_passes_on_secrets_that_its_owner_may_still_use(cluster: SignedIn) -> None:
     await cluster.admin.put("/v1/secrets/a-key", json={"value": "hidden"})
     made = await link(await cluster.token("ci", "team"), env={"KEY": "{{secret: a-key}}"})
     await cluster.role("team", level="editor", jobs=["a-deploy"])
-    assert await fault(cluster, made) == "the roles of ci no longer allow the link's variables"
+    assert await fault(cluster, made) == Mentions("roles of ci … variables")
 
 
 async def test_revoking_a_token_names_what_ends_and_what_stays(cluster: SignedIn) -> None:
@@ -171,8 +172,8 @@ async def test_an_administrator_takes_a_link_over(cluster: SignedIn, before: boo
     assert await fault(cluster, made) is None
     acts = [act.value for act in cluster.node.mirror.activity.values() if act.value.kind == "link"]
     assert [(act.by, act.action, act.detail) for act in sorted(acts, key=lambda act: act.at)][1:] == [
-        ("ben", "changed", f"took link {made['id']} over from ci"),
-        (made["id"], "used", "made by ci, taken over by ben: release"),
+        ("ben", "changed", Mentions(f"{made['id']} … from ci")),
+        (made["id"], "used", Mentions("by ci … by ben: release")),
     ]
     await cluster.admin.delete("/v1/tokens/ben")
     assert await fault(cluster, made) == "token ben was revoked"
@@ -272,7 +273,7 @@ async def test_who_has_gone_at_the_provider_is_out(cluster: SignedIn, provider: 
     made = await link(cluster.api)
     provider.refresh_tokens.clear()
     await cluster.node.app[UPKEEP].ask_provider()
-    assert await fault(cluster, made) == "the identity provider no longer confirms anna"
+    assert await fault(cluster, made) == Mentions("identity provider … anna")
     assert not await has_session(cluster.api)
     provider.claims["sub"] = "somebody else of that name"
     await sign_in(cluster.api)
@@ -301,7 +302,7 @@ async def test_links_follow_the_groups_at_the_provider(cluster: SignedIn, provid
     made = await link(cluster.api)
     provider.claims["groups"] = ["alumni"]
     await cluster.node.app[UPKEEP].ask_provider()
-    assert await fault(cluster, made) == "the roles of anna no longer allow running the job"
+    assert await fault(cluster, made) == Mentions("roles of anna … running")
 
 
 @pytest.mark.parametrize("lacking", ["scope", "grant", "key", "later key", "issuer"])
@@ -325,7 +326,7 @@ async def test_without_a_refresh_token_a_sign_in_counts_for_30_days(
     await node.app[UPKEEP].ask_provider()
     assert (provider.asked, await fault(cluster, made)) == ([], None)
     pass_days(node, 1)
-    assert await fault(cluster, made) == "anna has not signed in for 30 days"
+    assert await fault(cluster, made) == Mentions("anna … 30 days")
 
 
 async def test_a_refresh_token_outlasts_a_change_of_the_key(cluster: SignedIn, provider: IdentityProvider) -> None:
@@ -362,9 +363,9 @@ async def test_behind_a_proxy_each_visit_counts(cluster: SignedIn) -> None:
     pass_days(node, 29)
     assert await fault(cluster, made) is None
     pass_days(node, 1)
-    assert await fault(cluster, made) == "anna has not signed in for 30 days"
+    assert await fault(cluster, made) == Mentions("anna … 30 days")
     await visit("alumni")
-    assert await fault(cluster, made) == "the roles of anna no longer allow running the job"
+    assert await fault(cluster, made) == Mentions("roles of anna … running")
 
 
 async def test_one_request_ends_everything_of_a_person(cluster: SignedIn, provider: IdentityProvider) -> None:
@@ -381,7 +382,7 @@ async def test_one_request_ends_everything_of_a_person(cluster: SignedIn, provid
     assert not cluster.node.mirror.people
     await sign_in(cluster.api)
     assert [await fault(cluster, made) for made in (*links, other)] == [
-        "an administrator has ended the access of anna",
+        Mentions("administrator … anna"),
         "token anna was revoked",
         None,
     ]

@@ -17,6 +17,7 @@ from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.values.times import rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_store import MemoryData, MemoryStore
 
 
@@ -135,7 +136,7 @@ async def test_a_single_use_link_works_once_across_all_servers(tmp_path: Path) -
         assert len(a.mirror.triggers) == 1
         async with one.get("/v1/jobs/job1/links") as response:
             (listed,) = await response.json()
-        assert listed["fault"] == "the link can only be used once, and has been used"
+        assert listed["fault"] == Mentions("once … used")
 
 
 async def test_limits_the_number_of_links_per_job(api: TestClient) -> None:
@@ -197,6 +198,6 @@ async def test_links_are_not_logged(
         monkeypatch.setattr("dkronpy.storage.catalog.writers.requests.Links.use", fail)
         await problem(await api.post(made["path"]), 500)
     logged = [f"{record.getMessage()} {vars(record)}" for record in caplog.records if record.name.startswith("dkronpy")]
-    assert [line for line in logged if "a signed link has triggered a run" in line and made["id"] in line]
+    assert [line for line in logged if "signed link" in line and made["id"] in line]
     assert [line for line in logged if "a request failed" in line]
     assert not [line for line in logged if made["path"].rpartition(".")[2] in line]

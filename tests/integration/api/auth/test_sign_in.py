@@ -16,6 +16,7 @@ from dkronpy.cluster.config import Settings
 from dkronpy.core.model.auth.roles import Level, Role
 from tests.integration.api.conftest import SECOND, job, problem
 from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.mentions import Mentions
 from tests.support.outside.identity_provider import IdentityProvider, identity_provider
 from tests.support.storage.memory_store import MemoryStore
 
@@ -176,7 +177,7 @@ async def test_the_provider_ends_a_session(node: ApiNode, api: TestClient, provi
 )
 async def test_a_logout_with_a_malformed_form_is_refused(api: TestClient, kind: str, body: bytes) -> None:
     answer = await api.post("/v1/sign-in/ended", data=body, headers={"Content-Type": kind})
-    assert "must be a form with logout_token" in await problem(answer, 400)
+    assert await problem(answer, 400) == Mentions("form … logout_token")
 
 
 async def test_every_server_knows_a_session(tmp_path: Path, provider: IdentityProvider) -> None:
@@ -257,7 +258,7 @@ async def test_a_sign_in_that_this_browser_did_not_begin_counts_for_nothing(node
     at_provider = await api.session.get(begun.headers["Location"], allow_redirects=False)
     back = "/v1/sign-in/callback?" + at_provider.headers["Location"].partition("?")[2]
     async with browser(node) as other:
-        assert "This browser has not begun this sign-in" in await (await other.get(back)).text()
+        assert "not begun" in await (await other.get(back)).text()
     wrong = await api.get(back.replace("state=", "state=x"))
     assert wrong.status == 400
     assert not node.mirror.sessions

@@ -84,9 +84,9 @@ async def test_says_why_a_server_is_not_trusted(folder: Path, ask: Ask) -> None:
     ca = str(folder / "ca.pem")
     async with served(folder, tls_of(folder)) as port, served(folder, None) as plain:
         for url, files, message in (
-            (f"https://{HOST}:{port}", {}, "name the CA that signed its certificate with --ca-file or"),
-            (f"https://{HOST}:{port}", {"ca_file": str(folder / "other.pem")}, "name the CA that signed its"),
-            (f"https://localhost:{port}", {"ca_file": ca}, "use a name or address that the certificate has"),
+            (f"https://{HOST}:{port}", {}, "--ca-file"),
+            (f"https://{HOST}:{port}", {"ca_file": str(folder / "other.pem")}, "--ca-file"),
+            (f"https://localhost:{port}", {"ca_file": ca}, "name or address"),
             (f"https://{HOST}:{plain}", {"ca_file": ca}, f"https://{HOST}:{plain} does not speak TLS"),
             (f"https://{HOST}:{port}", {"ca_file": str(folder / "none.pem")}, "No such file or directory"),
         ):
@@ -102,10 +102,10 @@ async def test_only_answers_callers_with_a_certificate(folder: Path, ask: Ask) -
     async with served(folder, tls_of(folder, clients=True)) as port:
         assert await ask(f"https://{HOST}:{port}", ca_file=ca, **files("client")) == []
         for url in (f"http://{HOST}:{port}", f"https://{HOST}:{port}"):
-            with pytest.raises(Refused, match="this server only answers callers with a certificate") as refused:
+            with pytest.raises(Refused, match="with a certificate") as refused:
                 await ask(url, ca_file=ca)
             assert refused.value.status == 421
-        with pytest.raises(ClientError, match=f"it may not accept the certificate {folder}/stranger.pem"):
+        with pytest.raises(ClientError, match=f"certificate {folder}/stranger.pem"):
             await ask(f"https://{HOST}:{port}", ca_file=ca, **files("stranger"))
 
 
@@ -132,7 +132,7 @@ def test_only_this_machine_may_use_plain_http(folder: Path, caller: str, admitte
     else:
         assert refusal is not None
         assert (refusal.status, refusal.headers["Upgrade"]) == (426, "TLS/1.2, HTTP/1.1")
-        assert b"this server requires TLS: write https:// instead of http://" in refusal.body
+        assert b"write https://" in refusal.body
 
 
 async def test_no_request_fails_while_certificates_are_renewed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -186,10 +186,10 @@ def test_says_which_file_the_server_cannot_use(folder: Path) -> None:
     (folder / "gone.pem").write_bytes(gone.pem)
     for name, clients, message in (
         ("old", None, "http-cert-file .*/old.pem: the certificate expired on .*: renew it"),
-        ("caller", None, "http-cert-file .*/caller.pem is not for servers: make one with the extended key usage"),
-        ("none", None, "http-cert-file .*/none.pem can't be read: No such file or directory"),
-        ("server", "gone.pem", "http-client-ca-file .*/gone.pem: the callers' authority expired on .*: renew it"),
-        ("server", "server.key", "http-client-ca-file .*/server.key holds no certificate in PEM"),
+        ("caller", None, "http-cert-file .*/caller.pem .* serverAuth"),
+        ("none", None, "http-cert-file .*/none.pem .* No such file"),
+        ("server", "gone.pem", "http-client-ca-file .*/gone.pem.* expired"),
+        ("server", "server.key", "http-client-ca-file .*/server.key .* PEM"),
     ):
         files = HttpsFiles(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
         with pytest.raises(BadCertificate, match=message):

@@ -15,6 +15,7 @@ from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, Stat
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import Person, SignedIn
+from tests.support.mentions import Mentions
 
 
 @pytest.fixture
@@ -94,9 +95,9 @@ async def test_parents_are_named_and_dependents_are_not(
         ]
     editor = await signed_in.token("eve", "editors-of-b")
     told = await problem(await editor.delete("/v1/jobs/b-report"), 409, "dependent_jobs")
-    assert "is the parent of b-mail and jobs that your roles don't show" in told
+    assert told == Mentions("of b-mail and jobs … roles")
     told = (await get(ben, "/v1/jobs/b-report/explain"))["explanation"]
-    assert told.endswith("Done: a-load, which ended on Wed 18 Nov, 11:06:40 UTC. Still waiting for b-check.")
+    assert told == Mentions("Done: a-load … 11:06:40 … waiting for b-check")
 
 
 async def test_groups_and_nodes(node: ApiNode, admin: Person, ben: Person) -> None:
@@ -189,7 +190,9 @@ async def test_streams_end_when_the_roles_change(
 
 async def test_hidden_jobs_are_not_found_by_their_old_names(admin: Person, ben: Person) -> None:
     await create(admin, "a-report", hash="dsari", hash_id="A Report")
-    assert await problem(await ben.get("/v1/jobs/A%20Report"), 404) == "there is no job 'A Report'"
+    detail = await problem(await ben.get("/v1/jobs/A%20Report"), 404)
+    assert "'A Report'" in detail
+    assert "a-report" not in detail
 
 
 async def test_what_a_caller_saw_is_forgotten_with_its_roles(node: ApiNode) -> None:

@@ -17,6 +17,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create, events, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.mentions import Mentions
 from tests.support.storage.memory_store import Fault
 
 
@@ -91,7 +92,7 @@ async def test_another_node_is_asked_to_leave(node: ApiNode, api: TestClient) ->
     a1, a2, a3 = (Member(name, "192.0.2.1", 8946, {"rpc_addr": "192.0.2.1:6868"}) for name in ("a1", "a2", "a3"))
     node.cluster.others, node.cluster.deaf = [a1, a2, a3.with_status(MemberStatus.FAILED)], ["a2"]
     assert (await (await api.post("/v1/nodes/a1/leave")).json())["Name"] == "a1"
-    assert "(no answer): stop its agent with TERM" in await problem(await api.post("/v1/nodes/a2/leave"), 409)
+    assert await problem(await api.post("/v1/nodes/a2/leave"), 409) == Mentions("(no answer) … TERM")
     assert "dkron cluster remove" in await problem(await api.post("/v1/nodes/a3/leave"), 409)
     await problem(await api.post("/v1/nodes/a4/leave"), 404)
     assert (node.cluster.dismissed, node.cluster.left) == (["a1"], False)

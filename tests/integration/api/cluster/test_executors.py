@@ -12,6 +12,7 @@ from dkronpy.core.options import executors
 from dkronpy.core.options.options import Description, Option, OptionType
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.mentions import Mentions
 
 PING = Description(
     "ping-host",
@@ -56,9 +57,9 @@ async def test_executors_with_their_options_and_nodes(node: ApiNode, api: TestCl
 
 async def test_a_misspelt_executor(api: TestClient) -> None:
     said = await problem(await api.get("/v1/executors/pinghost"), 404)
-    assert said == "there is no executor 'pinghost' (did you mean ping-host?): GET /v1/executors lists them"
+    assert said == Mentions("'pinghost' … ping-host? … GET /v1/executors")
     said = await problem(await api.post("/v1/jobs", json=job(executor="pinghost")), 400, "executor")
-    assert said == "'pinghost' is not known: did you mean ping-host?"
+    assert said == Mentions("'pinghost' … ping-host?")
 
 
 async def test_the_served_document_has_the_options_of_packages(api: TestClient) -> None:

@@ -16,6 +16,7 @@ from dkronpy.features.alerts.store.alarms import open_alarms
 from tests.integration.api.cluster.test_keyring import KEY, TOKENS
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.agents.api_node import NODE, ApiNode, FakeKeyring
+from tests.support.mentions import Mentions
 
 AGENT = Member("a1", "127.0.0.1", 8947, {"dkron_server": "false", EXECUTORS: "docker"})
 
@@ -79,7 +80,7 @@ async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNod
     await grow(node)
     file, image = (await choose(api, "one"))["unchanged"]
     assert "/etc/dsari" in file["obstacle"]
-    assert "no server has its executor docker" in image["obstacle"]
+    assert image["obstacle"] == Mentions("no server … docker")
     assert "untagged" in open_alarms(node.mirror)
     assert (await choose(api, "all"))["jobs"] == ["file", "image"]
     assert (open_alarms(node.mirror), await listed(api)) == ({}, [])

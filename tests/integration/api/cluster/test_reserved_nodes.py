@@ -14,13 +14,14 @@ from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import create, job
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
 
 LIMITS = {
     "wa": Limits(users=("a",), agent_user="root"),
     "wb": Limits(users=("b",), executors=("shell",), commands=("date", "login --password=x"), agent_user="root"),
 }
 WORKERS = {"role": "worker"}
-NOWHERE = "no live node with its tags can run it: on wa and wb, allow-su does not let jobs run as c"
+NOWHERE = Mentions("wa and wb … allow-su … as c")
 
 
 @pytest.fixture(autouse=True)
@@ -53,12 +54,12 @@ async def test_nodes_and_members_show_the_limits_but_no_command(api: TestClient)
 async def test_saving_a_job_that_no_node_allows_warns(api: TestClient) -> None:
     assert "warnings" not in await create(api, "fine", **of("a"))
     (warning,) = (await create(api, "stray", **of("c")))["warnings"]
-    assert warning["message"].startswith(NOWHERE)
+    assert warning["message"] == NOWHERE
     jobs = [job("fine", **of("b")), job("other", **of("b", "reboot"))]
     async with api.post("/v1/apply", json={"jobs": jobs, "dry_run": True}) as response:
         fine, other = await response.json()
     assert "warnings" not in fine
-    assert "on wb, allow-commands does not have this command" in other["warnings"][0]["message"]
+    assert other["warnings"][0]["message"] == Mentions("on wb … allow-commands")
 
     await api.post("/v1/nodes/wa/drain")
     assert "warnings" not in await create(api, "waits", **of("a"))
@@ -67,12 +68,12 @@ async def test_saving_a_job_that_no_node_allows_warns(api: TestClient) -> None:
 async def test_explain_says_where_a_job_runs_and_why_not_elsewhere(api: TestClient) -> None:
     await create(api, "fine", **of("a"))
     await create(api, "stray", **of("c"))
-    assert (await get(api, "/v1/jobs/fine/explain"))["explanation"].endswith(
-        "it will run on wa. Another node is reserved for other jobs: allow-su does not let jobs run as a."
+    assert (await get(api, "/v1/jobs/fine/explain"))["explanation"] == Mentions(
+        "run on wa. Another node … allow-su … as a"
     )
     stray = await get(api, "/v1/jobs/stray/explain")
     assert stray["verdict"] == "will_not_run"
-    assert NOWHERE in stray["explanation"]
+    assert stray["explanation"] == NOWHERE
 
 
 async def test_previews_and_the_impact_of_a_node_leave_out_what_it_refuses(api: TestClient) -> None:

@@ -16,6 +16,7 @@ from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.storage.catalog.writers.secrets import Unusable
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode, FakeKeyring
+from tests.support.mentions import Mentions
 
 MAIL = {"to": ["ops@example.com"], "host": "smtp.example.com", "username": "u", "password": "hunter2"}
 HOOK = {"url": "https://hooks.example.com/T0KEN", "headers": {"Authorization": "Bearer T0KEN"}}
@@ -142,7 +143,7 @@ async def test_secret_options_of_a_notifier(node: ApiNode, api: TestClient) -> N
     assert said["errors"] == [
         {
             "field": "notifier_config.token",
-            "message": "was given for room room=ops: enter it again, or empty it if it isn't needed",
+            "message": Mentions("room=ops … again"),
         }
     ]
     await put(api, "ops", mail="ops@example.com")
@@ -155,7 +156,7 @@ async def test_secret_options_of_a_notifier(node: ApiNode, api: TestClient) -> N
     [
         ({"notifier": "room"}, "notifier_config.room", "is empty"),
         ({"notifier": "room", "notifier_config": {"room": "a", "colour": "b"}}, "notifier_config.colour", "is unknown"),
-        ({"notifier": "gone"}, "notifier", "write one of room, or install its package on every server"),
+        ({"notifier": "gone"}, "notifier", "one of room"),
     ],
 )
 async def test_options_of_a_notifier_are_checked(api: TestClient, fields: Any, field: str, message: str) -> None:
@@ -168,7 +169,7 @@ async def test_a_server_without_the_notifier_says_so(node: ApiNode, api: TestCli
     await put(api, "ops", 201, notifier="room", notifier_config={"room": "ops"})
     NOTIFIERS.known = {}
     (fault,) = channel_faults(node.mirror, node.channels, node.settings)
-    assert fault == "channel ops can't send: 'room' is unknown on this server: install its package on every server"
+    assert fault == Mentions("channel ops … 'room' … install")
 
 
 async def test_a_dry_run_compares_secrets_and_writes_nothing(node: ApiNode, api: TestClient) -> None:

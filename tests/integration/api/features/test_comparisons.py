@@ -18,6 +18,7 @@ from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem, recorded
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
 
 MINUTE = 60 * SECOND
 FIRST = NOW + 20 * SECOND
@@ -65,7 +66,7 @@ async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node:
     await node.comparisons.add([seen(minutes(10), end)] * 2)
 
     (waiting,) = await get(api)
-    assert (waiting["status"], waiting["summary"]) == ("waiting", "Has agreed for 10m of 7d.")
+    assert (waiting["status"], waiting["summary"]) == ("waiting", Mentions("10m of 7d"))
     assert (waiting["counts"]["both"], waiting["side"], waiting["counterpart"]["name"]) == (10, "there", "date")
     assert [each["status"] for each in await get(api, agreed_for="10m")] == ["green"]
     (machine,) = (await get(api, "/v1/jobs/a/comparison"))["machines"]

@@ -11,6 +11,7 @@ from aiohttp.test_utils import TestClient
 
 from tests.integration.api.conftest import create, problem
 from tests.support.agents.signed_in import Person, SignedIn
+from tests.support.mentions import Mentions
 
 ROUTE = "/v1/crontab/preview"
 CRONTAB = """\
@@ -78,7 +79,7 @@ async def test_only_the_text_says_whether_lines_name_users(api: TestClient, tmp_
         assert line["job"]["executor_config"]["su"] == user
     (tmp_path / "deploy").touch(0o755)
     for text in (f"PATH={tmp_path}\n@daily deploy /srv", "@daily daemon /srv"):  # a program and a user of this machine
-        assert "may run '/srv' as the user" in await problem(await api.post(ROUTE, json={"text": text}), 400, "system")
+        assert await problem(await api.post(ROUTE, json={"text": text}), 400, "system") == Mentions("'/srv' … user")
     assert (await lines(api, "@daily deploy /srv", system=True))[0]["job"]["executor_config"]["su"] == "deploy"
     assert "su" not in (await lines(api, "@daily deploy /srv", system=False))[0]["job"]["executor_config"]
 

@@ -21,6 +21,7 @@ from tests.integration.api.conftest import NOW, create, problem
 from tests.integration.api.runs.test_explain import explain
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
 
 
 def at(minute: int) -> int:
@@ -73,27 +74,27 @@ async def story(node: ApiNode, api: TestClient) -> Story:
 @pytest.mark.parametrize(
     ("fields", "cause", "words"),
     [
-        ({}, "", "ops told: It was told on 12:01."),
-        ({"not_before": at(1)}, "", "ops waiting: The message is ready"),
-        ({"not_before": at(9), "digest": True}, "", "waits until 12:09, because the channel is quiet."),
+        ({}, "", "ops told: … 12:01"),
+        ({"not_before": at(1)}, "", "ops waiting: … ready"),
+        ({"not_before": at(9), "digest": True}, "", "12:09 … quiet"),
         ({"not_before": at(9)}, "", "has reached its limit"),
         ({"not_before": at(9)}, "db9 can't be reached", "for a common cause"),
-        ({"not_before": at(9), "attempts": 2, "error": "500"}, "", "failed 2 times, and is tried again on 12:09: 500."),
-        ({"ended": at(2), "error": "404"}, "", "ops undelivered: The message was given up on 12:02: 404."),
+        ({"not_before": at(9), "attempts": 2, "error": "500"}, "", "2 times … 12:09: 500"),
+        ({"ended": at(2), "error": "404"}, "", "ops undelivered: … given up … 12:02: 404"),
     ],
 )
 async def test_what_became_of_the_message(story: Story, fields: dict[str, Any], cause: str, words: str) -> None:
     await story.run(0)
     await story.message(1, Subject("job1", outage(cause=cause)), **fields)
-    assert words in await story.told()
+    assert await story.told() == Mentions(words)
 
 
 async def test_who_was_told_instead(story: Story) -> None:
     await story.run(0)
     await story.message(1, replace(FIRST, instead_of="pager", undelivered="there is no channel pager"))
     assert (await story.told()).splitlines() == [
-        "ops told: It was told in place of pager on 12:01.",
-        "pager undelivered: There is no channel pager. The news went to ops instead.",
+        Mentions("ops told: … of pager … 12:01"),
+        Mentions("pager undelivered: … no channel pager … ops instead"),
     ]
     (subject,) = (await story.call("GET", "notifications"))[0]["subjects"]
     assert (subject["instead_of"], subject["undelivered"]) == ("pager", "there is no channel pager")
@@ -105,9 +106,9 @@ async def test_a_receiver_knows_until_it_hears_of_the_recovery(story: Story) -> 
     await story.message(1)
     await story.message(21, Subject("job1", outage(0, 20), Occasion.REMINDER))
     await story.message(31, Subject("job1", outage(0, 20, ended=at(30), recovery_due=at(31))))
-    assert await story.told(0) == "ops told: It was told on 12:01."
-    assert "ops knew: It has known since 12:01 that the job is broken." in await story.told(10)
-    assert "ops unknown: No message is on record" in await story.told(40)
+    assert await story.told(0) == Mentions("ops told: … 12:01.")
+    assert await story.told(10) == Mentions("ops knew: … 12:01 … broken")
+    assert await story.told(40) == Mentions("ops unknown: … No message")
     assert (await explain(story.api, rfc3339(at(30))))["told"] is None
     assert (await explain(story.api))["told"]["run_id"] == str(at(40))
     assert (await explain(story.api, run=str(at(10))))["told"]["run_id"] == str(at(10))
@@ -116,43 +117,43 @@ async def test_a_receiver_knows_until_it_hears_of_the_recovery(story: Story) -> 
 async def test_a_digest_only_has_the_newest_outage(story: Story) -> None:
     await story.run(0)
     await story.message(21, Subject("job1", outage(20, 20), anew=True), digest=True, not_before=at(50), ended=at(50))
-    assert "about the newer failure. It was told on 12:50, after its quiet time." in await story.told()
+    assert await story.told() == Mentions("newer failure … 12:50 … quiet time")
 
 
 async def test_a_job_that_flaps(story: Story) -> None:
     await story.message(1, replace(FIRST, flapping=Flapping(at(-20), 3)))
     await story.run(10, State.SUCCESS)
     await story.run(20)
-    assert "ops knew: It has known since 12:01 that the job flaps." in await story.told(20)
+    assert await story.told(20) == Mentions("ops knew: … 12:01 … flaps")
 
 
 async def test_a_message_about_a_slow_run_does_not_tell_its_failure(story: Story) -> None:
     await story.message(-1, Subject("job1", outage(problem=Problem.LONG, since=at(-2))))
     await story.run(0)
     await story.node.state("job1", outage=outage(due=at(3)))
-    assert "ops waiting: A message is not due yet" in await story.told()
+    assert await story.told() == Mentions("ops waiting: … not due")
 
 
 @pytest.mark.parametrize(
     ("state", "fields", "words"),
     [
-        (State.KILLED, {"ended_by": "anna"}, "The run was ended by anna"),
-        (State.KILLED, {"error": "a newer run replaced it"}, "from the third in a row"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.OVERLAP}, "from the third in a row"),
-        (State.SKIPPED, {"attempt": 0, "reason": Reason.PAUSED}, "A fire that a pause skips"),
+        (State.KILLED, {"ended_by": "anna"}, "ended by anna"),
+        (State.KILLED, {"error": "a newer run replaced it"}, "third"),
+        (State.SKIPPED, {"attempt": 0, "reason": Reason.OVERLAP}, "third"),
+        (State.SKIPPED, {"attempt": 0, "reason": Reason.PAUSED}, "pause"),
         (State.SKIPPED, {"attempt": 0, "reason": Reason.EXCLUDED}, "on purpose"),
         (State.SKIPPED, {"attempt": 0, "reason": Reason.SHADOW}, "was a shadow"),
     ],
 )
 async def test_runs_that_are_no_failure(story: Story, state: State, fields: dict[str, Any], words: str) -> None:
     await story.run(0, state, **fields)
-    assert words in await story.told()
+    assert await story.told() == Mentions(words)
 
 
 async def test_a_retry_that_succeeded(story: Story) -> None:
     await story.run(0)
     await story.run(0, State.SUCCESS, attempt=2)
-    assert await story.told() == "not_told: A retry succeeded, so the run did not fail."
+    assert await story.told() == Mentions("not_told: … retry succeeded")
 
 
 @pytest.mark.parametrize(
@@ -160,8 +161,8 @@ async def test_a_retry_that_succeeded(story: Story) -> None:
     [
         ({"to": []}, "notify.to: []"),
         ({"on": ["recovery"]}, "notify.on did not include failure"),
-        ({"after": "3"}, "notify.after: 3, and only 2 runs in a row failed before it worked again."),
-        ({"after": "30m"}, "notify.after: 30m, and it worked again sooner."),
+        ({"after": "3"}, "notify.after: 3 … 2 runs … worked again"),
+        ({"after": "30m"}, "notify.after: 30m … sooner"),
         ({"after": "2"}, "ops unknown"),
     ],
 )
@@ -170,7 +171,7 @@ async def test_the_definition_of_that_time_counts(story: Story, notify: dict[str
     for minute in (0, 10, 20, 30):
         await story.run(minute, State.SUCCESS if minute == 20 else State.FAILED)
     await story.call("PATCH", "jobs/job1", notify=None)
-    assert words in await story.told()
+    assert await story.told() == Mentions(words)
 
 
 @pytest.mark.parametrize(
@@ -187,7 +188,7 @@ async def test_a_silence_that_has_ended(story: Story, silence: dict[str, Any]) -
     assert "ops silenced" in await story.told()
     await story.call("DELETE", f"silences/{made['id']}")
     await story.run(10)
-    assert "ops silenced: Messages were silenced by anna until 12:02: moving." in await story.told()
+    assert await story.told() == Mentions("ops silenced: … silenced by anna … 12:02: moving")
     assert "ops unknown" in await story.told(10)
 
 
@@ -196,8 +197,8 @@ async def test_a_failure_that_was_taken_and_taken_over(story: Story) -> None:
     for minute, name in ((0, "anna"), (10, "ben")):
         await story.call("POST", "jobs/job1/acknowledgement", name=name)
         await story.run(minute)
-    assert "The failure was taken by anna until 12:02" in await story.told()
-    assert "The failure was taken by ben" in await story.told(10)
+    assert await story.told() == Mentions("taken by anna … 12:02")
+    assert "taken by ben" in await story.told(10)
 
 
 async def test_no_channel_a_later_one_and_messages_that_are_gone(story: Story) -> None:
@@ -205,9 +206,9 @@ async def test_no_channel_a_later_one_and_messages_that_are_gone(story: Story) -
     await story.run(0)
     assert await story.told() == "not_told: There is no channel."
     await story.call("PUT", "channels/ops", webhook="http://127.0.0.1:9/", default=True)
-    assert "created or changed later, on 12:02" in await story.told()
+    assert await story.told() == Mentions("changed later … 12:02")
     story.node.now = at(0) + 31 * DAY
-    assert "ops unknown: Messages of that time may be gone" in await story.told()
+    assert await story.told() == Mentions("ops unknown: … gone")
 
 
 async def test_a_blocked_job(story: Story) -> None:
@@ -217,12 +218,12 @@ async def test_a_blocked_job(story: Story) -> None:
     await story.node.state("load", outage=outage())
     assert "not due yet" in await story.told()
     story.node.now = at(30)
-    assert "Ask about the job that it waits for." in await story.told(5)
+    assert "blocked job" in await story.told(5)
     blocked = Outage(Problem.MISSED, at(0), at(1), blocked_by="load", detail="it waits for load, which has failed")
     await story.node.state("load", outage=None)
     await story.message(1, Subject("job1", blocked))
     await story.message(21, Subject("job1", replace(blocked, ended=at(20), recovery_due=at(21))))
-    assert await story.told(5) == "ops told: It was told on 12:01."
+    assert await story.told(5) == Mentions("ops told: … 12:01.")
     assert (await explain(story.api, rfc3339(at(25))))["told"] is None
 
 

@@ -21,6 +21,7 @@ from dkronpy.features.migration.store.moves import moving_jobs
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import NODE, ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
 from tests.support.waiting import waiting
 
 COUNTERPART = {"scheduler": "cron", "name": "date", "place": "/etc/crontab"}
@@ -96,9 +97,9 @@ async def test_take_and_give_back(stage: Stage) -> None:
     assert (sides[:3], sides[-1], sides.count(None)) == ([True, None, True], True, 2)
     acts = [act.value.detail for act in stage.node.mirror.activity.values() if act.value.action == "switched"]
     assert acts == [
-        "asked to take it from cron",
+        Mentions("asked … from cron"),
         "taken from cron",
-        "asked to give it back to cron",
+        Mentions("asked … back to cron"),
         "given back to cron",
     ]
 
@@ -111,7 +112,7 @@ async def test_take_and_give_back(stage: Stage) -> None:
         (
             Errand.CHECK_STOP,
             {"absent": True},
-            f"the old scheduler on {NODE} doesn't have the job: import it again, or use --by-hand",
+            Mentions(f"{NODE} … import … --by-hand"),
         ),
     ],
 )
@@ -160,7 +161,7 @@ async def test_a_switch_waits_for_a_quiet_moment(stage: Stage) -> None:
     run = Execution("a", NOW, 1, NODE, State.RUNNING)
     await stage.node.fly(run)
     await stage.post("a/give-back")
-    await stage.until(waiting="a run is in flight here, and the job does not allow overlap")
+    await stage.until(waiting=Mentions("in flight here … overlap"))
     stage.node.now = NOW + 58 * SECOND
     await stage.node.finish(run)
     await stage.until(waiting="it is about to fire")

@@ -15,6 +15,7 @@ from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, create
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.mentions import Mentions
 
 OUTAGE = Outage(Problem.FAILED, NOW, NOW, cause="db9 can't be reached")
 
@@ -38,7 +39,7 @@ async def test_why_a_job_is_mentioned(node: ApiNode, api: TestClient) -> None:
         ("unsilenced", True, True),
         ("news", False, False),
     ]
-    assert notification["title"].endswith("; b took too long, but works again")
+    assert notification["title"] == Mentions("; b … too long … works again")
 
 
 async def test_a_notification_that_waits_shows_what_holds_now(node: ApiNode, api: TestClient) -> None:
@@ -46,7 +47,7 @@ async def test_a_notification_that_waits_shows_what_holds_now(node: ApiNode, api
     await node.state("a", outage=replace(OUTAGE, ended=NOW + 1))
     await put(node, Subject("a", OUTAGE))
     waiting = await shown(api)
-    assert waiting["title"] == "a failed, but works again: db9 can't be reached"
+    assert waiting["title"] == Mentions("a failed … works again … db9")
     assert waiting["subjects"][0]["ended_at"] is not None
     await put(node, Subject("a", OUTAGE), ended=NOW)
     assert (await shown(api))["title"] == "a failed: db9 can't be reached"

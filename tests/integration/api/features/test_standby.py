@@ -32,6 +32,7 @@ from dkronpy.storage.catalog.writers.secrets import Sealing
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import job
 from tests.support.agents.api_node import ApiNode, api_node
+from tests.support.mentions import Mentions
 from tests.support.processes import free_port
 
 STANCE = Stance("west", "", schedules=False, turn=0, copied=0)
@@ -227,7 +228,7 @@ async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluste
     for after in (regions.copier.revision, 0):
         regions.copier.revision = after
         (missing,) = (await regions.copy()).missing
-        assert "still has secrets/db, which was deleted here" in missing
+        assert missing == Mentions("secrets/db … deleted")
         assert (west.mirror.secrets, west.mirror.roles) == ({}, {})
     await regions.send("PUT", "/v1/secrets/db", {"value": "marlin"})
     assert await regions.copy() == Copied()

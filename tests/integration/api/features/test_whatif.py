@@ -109,7 +109,7 @@ async def test_a_viewer_only_learns_about_the_own_jobs(signed_in: SignedIn) -> N
         ({"zone": "UTC"}, "zone", "timezone"),
         ({"timezone": "Berlin", "from": "2027-02-01 00:00"}, "timezone", "Europe/Berlin"),
         ({"jobs": [job(schedule="61 * * * *")]}, "jobs.0.schedule", "out of range"),
-        ({"jobs": [job()], "deleted_jobs": ["job1"]}, "deleted_jobs.0", "either change it or delete it"),
+        ({"jobs": [job()], "deleted_jobs": ["job1"]}, "deleted_jobs.0", "also among"),
         ({"deleted_calendars": ["none"]}, "deleted_calendars.0", "there is no calendar"),
         ({"calendars": {"c": {"days": ["x"]}}}, "calendars.c.days", "is not a day"),
         ({"to": "2027-01-01T00:00:00Z"}, "to", "must be after 2027-01-04T12:00:00Z"),
@@ -134,7 +134,7 @@ async def test_other_requests_are_answered_meanwhile(api: TestClient, monkeypatc
         began.set()
         return not answered.is_set()
 
-    monkeypatch.setattr(whatif, "_patience", lambda *_: patient)
+    monkeypatch.setattr(whatif, "_make_time_limit", lambda *_: patient)
     asking = asyncio.create_task(asked(api, jobs=[job(schedule="* * * * * *")], to="2028-01-01T00:00:00Z"))
     await began.wait()
     assert (await api.get("/v1/jobs")).status == 200

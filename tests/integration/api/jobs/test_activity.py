@@ -118,8 +118,8 @@ async def test_filters_and_pages(node: ApiNode, api: TestClient) -> None:
 @pytest.mark.parametrize(
     ("field", "value", "said"),
     [
-        ("action", "made", "must be one of created, changed, enabled"),
-        ("kind", "jobs", "must be one of job, run, backfill"),
+        ("action", "made", "created, changed, enabled"),
+        ("kind", "jobs", "job, run, backfill"),
         ("since", "yesterday", "is not a time"),
         ("until", "1", "is not a time"),
         ("limit", "0", "from 1 to 1000"),

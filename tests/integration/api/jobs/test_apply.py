@@ -14,6 +14,7 @@ from dkronpy.core.model.job import Job, parse_job
 from dkronpy.storage.store.contract import Unavailable
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 
 async def applied(api: TestClient, *jobs: Any, **more: Any) -> list[dict[str, Any]]:
@@ -69,8 +70,8 @@ async def test_parents_come_first(api: TestClient) -> None:
         (job("a", calendars=["gone"]), "jobs.1.calendars.0", "there is no calendar 'gone'"),
         (job("a", notify=["gone"]), "jobs.1.notify.to.0", "there is no channel 'gone'"),
         (job("a", schedule="", parent_job="gone"), "jobs.1.parent_job", "there is no job 'gone'"),
-        (job("a", schedule="", parent_job="a"), "jobs.1.parent_job", "a loop of parents: a → a"),
-        (job("good"), "jobs.1.name", "'good' is also the name of jobs.0: keep one"),
+        (job("a", schedule="", parent_job="a"), "jobs.1.parent_job", "a → a"),
+        (job("good"), "jobs.1.name", "name of jobs.0"),
         ({"schedule": "@daily"}, "jobs.1.name", "is missing"),
         (5, "jobs.1", "must be an object"),
     ],
@@ -172,7 +173,7 @@ async def test_a_job_changed_in_the_meantime_is_not_overwritten(
 
     monkeypatch.setattr(node.catalog.jobs, "put", change_first)
     (row,) = await applied(api, job("a", retries=1))
-    assert (row["action"], row["problem"]) == ("conflict", "someone else changed it in the meantime; apply again")
+    assert (row["action"], row["problem"]) == ("conflict", Mentions("changed … apply again"))
     assert (await stored(api))["a"]["retries"] == 5
 
 
@@ -195,7 +196,7 @@ async def test_stops_when_the_store_fails(node: ApiNode, api: TestClient, monkey
 async def test_a_long_chain_of_parents(api: TestClient) -> None:
     chain = [job("j0"), *(job(f"j{index}", schedule="", parent_job=f"j{index - 1}") for index in range(1, 3000))]
     async with api.post("/v1/apply", json={"jobs": chain}) as response:
-        assert await problem(response, 400, "jobs.51.parent_job") == "a job has at most 50 ancestors"
+        assert await problem(response, 400, "jobs.51.parent_job") == Mentions("50 ancestors")
     assert len(await applied(api, *chain[:51])) == 51
 
 

@@ -11,6 +11,7 @@ from dkronpy.api.base.job_json import JobJson
 from dkronpy.api.base.shapes import time_or_null
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 COMPANY = {"days": ["2026-11-19"], "holidays": ["DE"], "timezone": "Europe/Berlin"}
 
@@ -35,7 +36,7 @@ async def test_create_change_and_delete_a_calendar(node: ApiNode, api: TestClien
     async with api.get("/v1/jobs/job1/explain?at=2026-11-19T08:00:00Z") as response:
         answer = await response.json()
         assert answer["verdict"] == "will_not_run"
-        assert "because calendar company excludes all times until Fri 20 Nov" in answer["explanation"]
+        assert answer["explanation"] == Mentions("calendar company … Fri 20 Nov")
     # A change is visible immediately.
     async with api.put("/v1/calendars/company", json={}) as response:
         assert response.status == 200

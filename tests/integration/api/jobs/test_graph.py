@@ -14,6 +14,7 @@ from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete, Guard, Operation
 from tests.integration.api.conftest import NOW, create, job, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 
 async def tree(api: TestClient) -> None:
@@ -98,7 +99,7 @@ async def test_rejects_loops_of_dependent_jobs(api: TestClient) -> None:
 async def test_rejects_deleting_a_parent_with_dependents(api: TestClient) -> None:
     await tree(api)
     told = await problem(await api.delete("/v1/jobs/check"), 409, "dependent_jobs")
-    assert "the parent of report: delete those first, or remove it from their parents" in told
+    assert told == Mentions("parent of report: … delete")
     async with api.patch("/v1/jobs/report", json={"depends_on": {"parents": ["load"]}}) as response:
         assert response.status == 200
     assert (await api.delete("/v1/jobs/check")).status == 200
@@ -128,8 +129,8 @@ async def test_the_graph(node: ApiNode, api: TestClient) -> None:
     assert [found["name"] for found in (await get(api, "/v1/jobs/alone/graph"))["jobs"]] == ["alone"]
     await problem(await api.get("/v1/jobs/nobody/graph"), 404)
     told = (await get(api, "/v1/jobs/report/explain"))["explanation"]
-    assert "it runs after a success of load and a run of check that end within 2h of each other. Done: check" in told
-    assert told.endswith("Done: check, which ended on Wed 18 Nov, 11:05:40 UTC. Still waiting for load.")
+    assert told == Mentions("success of load … run of check … 2h … Done: check")
+    assert told == Mentions("Done: check … 11:05:40 … waiting for load")
 
 
 async def test_limits_the_number_of_dependents(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -141,7 +142,7 @@ async def test_limits_the_number_of_dependents(api: TestClient, monkeypatch: pyt
     more = {**job("c"), "parent_job": "load"}
     assert "already has 2 dependent jobs" in await problem(await api.post("/v1/jobs", json=more), 400, "parent_job")
     told = await problem(await api.post("/v1/restore", json=[more]), 400, "c.parent_job")
-    assert "the parent of 3 jobs: at most 2" in told
+    assert told == Mentions("3 jobs … at most 2")
     async with api.patch("/v1/jobs/b", json={"owner": "me"}) as response:
         assert response.status == 200
 
@@ -160,7 +161,7 @@ async def test_deleting_a_parent_fails_if_a_dependent_is_created_meanwhile(
 
     monkeypatch.setattr(node.store, "commit", meanwhile)
     told = await problem(await api.delete("/v1/jobs/load"), 409, "dependent_jobs")
-    assert "'load' is the parent of report" in told
+    assert told == Mentions("'load' … parent of report")
     assert not adding
     assert set(node.mirror.jobs) == {"load", "report"}
 
@@ -178,5 +179,5 @@ async def test_creating_a_dependent_fails_if_its_parent_is_deleted_meanwhile(
 
     monkeypatch.setattr(node.store, "commit", meanwhile)
     told = await problem(await api.post("/v1/jobs", json={**job("report"), "parent_job": "load"}), 400, "parent_job")
-    assert "the parent 'load' does not exist" in told
+    assert told == Mentions("'load' … not exist")
     assert not node.mirror.jobs

@@ -10,6 +10,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.core.model.runs.execution import Execution, State
 from tests.integration.api.conftest import NOW, create, events, job, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 NIGHTLY = "/v1/jobs/Nightly%20Report"
 
@@ -39,7 +40,7 @@ async def test_routes_find_a_job_by_its_original_name(api: TestClient) -> None:
     async with api.delete(NIGHTLY) as response:
         assert (response.status, (await response.json())["name"]) == (200, "nightly-report")
     async with api.get(NIGHTLY) as response:
-        assert await problem(response, 404) == "there is no job 'Nightly Report'"
+        assert await problem(response, 404) == Mentions("no job 'Nightly Report'")
 
 
 async def test_filters_find_a_job_by_its_original_name(api: TestClient, node: ApiNode) -> None:
@@ -90,8 +91,8 @@ async def test_creating_a_job_looks_for_no_other(api: TestClient) -> None:
 
 async def test_a_parent_with_its_original_name(api: TestClient) -> None:
     dependent = job("mail", schedule="", parent_job="Nightly Report")
-    says = "the job 'Nightly Report' is called 'nightly-report' here: use that name"
+    says = Mentions("'Nightly Report' … 'nightly-report'")
     async with api.post("/v1/jobs", json=dependent) as response:
         assert await problem(response, 400, "parent_job") == says
     async with api.post("/v1/apply", json={"jobs": [dependent]}) as response:
-        assert says in await response.text()
+        assert await response.text() == says

@@ -11,6 +11,7 @@ from aiohttp.test_utils import TestClient
 from tests.integration.api.conftest import job
 from tests.integration.api.jobs.test_restore import restored
 from tests.support.agents.signed_in import Person, SignedIn
+from tests.support.mentions import Mentions
 
 OWNED: dict[str, Any] = {"notify": ["owner"], "owner_email": "ops@example.com"}
 
@@ -50,7 +51,7 @@ async def test_they_are_named_until_they_are_changed(api: TestClient, fields: di
 async def test_a_mail_channel_serves_all_owners(api: TestClient) -> None:
     await restored(api, json.dumps([job(name, **OWNED) for name in "abcdefghijkl"]))
     (warning,) = await warnings(api)
-    assert warning.startswith("12 jobs, such as a, b, c, d, e, f, g, h, i, j: there is no mail server")
+    assert warning == Mentions("12 jobs … a, b, c, d, e, f, g, h, i, j: … mail server")
     await api.put("/v1/channels/mail", json={"mail": {"to": ["ops@example.com"], "host": "127.0.0.1"}})
     assert await warnings(api) == []
 

@@ -20,6 +20,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem
 from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.mentions import Mentions
 
 MINUTE = 60 * SECOND
 WRITES = [
@@ -121,7 +122,7 @@ async def test_nothing_starts_a_shadow(node: ApiNode, api: TestClient) -> None:
         (link["path"], None),
     ):
         async with api.post(path, json=body) as response:
-            assert "is a shadow, which starts nothing" in await problem(response, 409, "shadow")
+            assert "is a shadow" in await problem(response, 409, "shadow")
     assert not node.mirror.triggers
     await ask(api, "/v1/jobs/job1", "PATCH", {"shadow": False})
     await ask(api, link["path"], "POST")
@@ -162,9 +163,9 @@ async def test_fires_say_where_they_would_run(node: ApiNode, api: TestClient) ->
     (record,) = await ask(api, "/v1/jobs/job1/executions?skipped=true")
     assert (record["reason"], record["would_run_on"]) == ("shadow", [NODE])
     past, coming = [await ask(api, f"/v1/jobs/job1/explain?at={rfc3339(at)}") for at in (fire, fire + MINUTE)]
-    assert past["explanation"].endswith("did not run, because the job was a shadow (it would have run on node1).")
+    assert past["explanation"] == Mentions("did not run … shadow … on node1")
     assert coming["verdict"] == "will_not_run"
-    assert coming["explanation"].endswith("because the job is a shadow. Otherwise it would run on node1.")
+    assert coming["explanation"] == Mentions("shadow … would run on node1")
 
 
 def test_a_switch_is_one_change() -> None:

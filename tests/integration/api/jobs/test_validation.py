@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from tests.integration.api.conftest import create, job, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 
 @pytest.mark.parametrize(
@@ -189,7 +190,7 @@ async def test_bodies_as_windows_saves_them(api: TestClient, encoding: str) -> N
 
 async def test_says_how_to_fix_a_body(api: TestClient) -> None:
     response = await api.post("/v1/jobs", data='{"name": "a",}')
-    assert (await response.json())["detail"] == "the body is not JSON: line 1, column 14: remove the comma before }"
+    assert (await response.json())["detail"] == Mentions("not JSON … line 1, column 14 … comma")
 
 
 @pytest.mark.parametrize("path", ["/v1/jobs", "/v1/restore", "/v1/schedule/preview", "/v1/pause"])

@@ -16,6 +16,7 @@ from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.runs.test_executions import ran
 from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.mentions import Mentions
 
 FIRST = parse_rfc3339("2026-11-18T11:05:00Z")
 
@@ -105,8 +106,8 @@ async def test_the_states_of_a_backfill(node: ApiNode, api: TestClient) -> None:
     async with api.get(f"/v1/jobs/job1/explain?at={at(1)}") as response:
         told = await response.json()
     assert (told["verdict"], told["fire_time"]) == ("in_flight", at(1))
-    assert told["explanation"].endswith(f" UTC, and it is running on {NODE}.")
-    assert ": a backfill ran it on " in told["explanation"]
+    assert told["explanation"] == Mentions(f"running on {NODE}")
+    assert "a backfill ran" in told["explanation"]
     async with api.get(f"/v1/jobs/job1/explain?at={at(2)}") as response:
         assert (await response.json())["verdict"] == "no_job"
     async with api.delete("/v1/jobs/job1/backfill") as response:

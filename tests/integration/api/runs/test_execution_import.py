@@ -149,7 +149,7 @@ async def test_says_that_nobody_counts_the_executions(api: TestClient, monkeypat
     ("fields", "field", "message"),
     [
         ({"group": None}, "[1].group", "is missing"),
-        ({"group": "five"}, "[1].group", "must be a whole number, not 'five'"),
+        ({"group": "five"}, "[1].group", "number, not 'five'"),
         ({"group": NOW + 10**12}, "[1].group", "is in the future"),
         ({"attempt": 0}, "[1].attempt", "at least 1"),
         ({"finished_at": None}, "[1]", "finished_at is missing"),

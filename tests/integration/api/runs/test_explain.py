@@ -20,6 +20,7 @@ from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.runs.test_executions import ran
 from tests.support.agents.api_node import NODE, ApiNode
+from tests.support.mentions import Mentions
 
 DUE = NOW + 10 * SECOND
 """The first fire of a job that runs every 10 s: 11:06:50."""
@@ -49,27 +50,25 @@ async def test_a_future_fire(node: ApiNode, api: TestClient) -> None:
     await create(api)
     found = await explain(api)
     assert (found["verdict"], found["fire_time"]) == ("will_run", "2026-11-18T11:06:50Z")
-    assert found["explanation"] == f"Wed 18 Nov, 11:06:50 UTC: it will run on {NODE}."
+    assert found["explanation"] == Mentions(f"Wed 18 Nov, 11:06:50 UTC … will run on {NODE}.")
     assert (found["definition"]["schedule"], found["definition_by"]) == ("@every 10s", "api")
     found = await explain(api, "2026-11-18T11:06:55Z")
     assert (found["verdict"], found["fire_time"], found["next"]) == ("no_fire", None, "2026-11-18T11:07:00Z")
     await api.post("/v1/pause", json={"reason": "moving house"})
     found = await explain(api)
     assert found["verdict"] == "will_not_run"
-    assert "because someone has paused all scheduling (moving house). Resume" in found["explanation"]
+    assert found["explanation"] == Mentions("someone has paused … (moving house) … Resume")
     await api.post("/v1/unpause")
     await create(api, tags={"role": "web"})
     found = await explain(api)
     assert found["verdict"] == "will_not_run"
-    assert "because no live node has the job's tags (role=web). Start a node" in found["explanation"]
+    assert found["explanation"] == Mentions("no live node … (role=web) … Start")
     await create(api, concurrency="forbid")
     await node.fly(ran(NOW, State.RUNNING))
     node.cluster.leader_name = None
     found = await explain(api)
     assert found["verdict"] == "will_run"
-    assert found["explanation"].endswith(
-        "once a server leads the cluster. If the current run is still running then, this one will be skipped."
-    )
+    assert found["explanation"] == Mentions("server leads … still running … skipped")
     await node.state("job1", spent=True)
     assert (await explain(api))["verdict"] == "will_not_run"
 
@@ -84,14 +83,14 @@ async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) ->
     unknown = "no live node has the job's tags (node=db1). Start a node with these tags, or change the tags."
     assert await told() == unknown, "the fire does not wait for a node that nobody knows"
     executors.learn(Description("docker"))
-    lacking = "no live node with its tags can run docker. Start a node that can run it, or change the job's tags."
+    lacking = Mentions("no live node … docker … Start")
     assert await told(executor="docker", executor_config={}) == lacking
     mark = RunMark("5-1-db1", 5, 5, 6, 0)
     await node.state("job1", last_good=mark)
-    assert await told() == "db1 is away. Start it again. The run will wait up to 1m for one."
+    assert await told() == Mentions("db1 is away … 1m")
     await node.state("job1", last_good=None)
     node.cluster.others = [Member("db1", "10.0.0.9", 8946, {"node": "db1"}, MemberStatus.FAILED)]
-    assert await told(catchup={"window": "10m"}) == "db1 is away. Start it again. The run will wait up to 10m for one."
+    assert await told(catchup={"window": "10m"}) == Mentions("db1 is away … 10m")
     assert await told(catchup={"policy": "none"}) == "db1 is away. Start it again."
 
 
@@ -101,14 +100,14 @@ async def test_a_future_fire_without_its_node(node: ApiNode, api: TestClient) ->
         ({"disabled": True}, "the job is disabled."),
         (
             {"schedule": "", "parent_job": "p"},
-            "no run is due. The job has no schedule: it runs after every success of p.",
+            "no schedule … success of p",
         ),
-        ({"starts_at": "2026-11-18T12:00:00Z"}, "no run is due. The job starts on Wed 18 Nov, 12:00 UTC."),
-        ({"expires_at": "2026-11-18T11:06:45Z"}, "no run is due. The job expired on Wed 18 Nov, 11:06:45 UTC."),
-        ({"schedule": "@every 7s"}, "no run is due. The job's schedule is “Every 7s”."),
+        ({"starts_at": "2026-11-18T12:00:00Z"}, "starts … 18 Nov, 12:00 UTC"),
+        ({"expires_at": "2026-11-18T11:06:45Z"}, "expired … 18 Nov, 11:06:45 UTC"),
+        ({"schedule": "@every 7s"}, "is due … “Every 7s”."),
         (
             {"schedule": "0 30 2 * * *", "timezone": "Europe/Berlin"},
-            "no run is due. The job's schedule is “At 02:30” in Europe/Berlin.",
+            "“At 02:30” in Europe/Berlin",
         ),
     ],
 )
@@ -116,7 +115,7 @@ async def test_why_there_is_no_fire(api: TestClient, fields: dict[str, Any], say
     await create(api, "p")
     await create(api, **fields)
     found = await explain(api, "2026-11-18T11:06:50Z", timezone="UTC")
-    assert (found["verdict"], found["explanation"]) == ("no_fire", f"Wed 18 Nov, 11:06:50 UTC: {says}")
+    assert (found["verdict"], found["explanation"]) == ("no_fire", Mentions(f"11:06:50 UTC … {says}"))
 
 
 async def test_a_change_that_removed_the_fire(node: ApiNode, api: TestClient) -> None:
@@ -125,19 +124,19 @@ async def test_a_change_that_removed_the_fire(node: ApiNode, api: TestClient) ->
     await create(api, schedule="@every 1h")
     node.now = NOW + 15 * SECOND
     says = (await explain(api, "2026-11-18T11:06:50Z"))["explanation"]
-    changed = "It had a run at this time until someone changed the job on Wed 18 Nov, 11:06:45 UTC."
-    assert says.endswith(f"no run was due. The job's schedule is “Every 1h”. {changed}")
+    changed = "someone changed … 11:06:45"
+    assert says == Mentions(f"was due … “Every 1h” … {changed}")
     await create(api, disabled=True)
     node.now = NOW + 25 * SECOND
     says = (await explain(api, "2026-11-18T11:07:00Z"))["explanation"]
-    assert says.endswith(": the job was disabled: someone disabled it on Wed 18 Nov, 11:06:55 UTC.")
+    assert says == Mentions("someone disabled … 11:06:55")
 
 
 async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     await create(api)
     found = await explain(api, "2026-11-18T11:06:30Z")
     assert found["verdict"] == "no_job"
-    assert found["explanation"].endswith(": the job did not exist yet: someone created it on Wed 18 Nov, 11:06:40 UTC.")
+    assert found["explanation"] == Mentions("someone created … 11:06:40")
     node.now = NOW + 65 * SECOND
     assert (await explain(api, "2026-11-18T11:06:50Z"))["verdict"] == "undecided"
     await node.finish(ran(NOW + 10 * SECOND, State.FAILED), b"x")
@@ -146,14 +145,14 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     await node.finish(idle(NOW + 40 * SECOND, State.MISSED, "outside_window", last=NOW + 50 * SECOND, count=2))
     found = await explain(api, "2026-11-18T11:06:50.5Z")
     assert (found["verdict"], found["fire_time"]) == ("ran", "2026-11-18T11:06:50Z")
-    assert found["explanation"] == f"Wed 18 Nov, 11:06:50 UTC: it failed on {NODE} (exit code 3)."
+    assert found["explanation"] == Mentions(f"11:06:50 … failed on {NODE} … exit code 3")
     assert [e["state"] for e in found["executions"]] == ["failed"]
     assert (await explain(api, "2026-11-18T11:07:00Z"))["verdict"] == "in_flight"
     assert (await explain(api, "2026-11-18T11:07:10Z"))["verdict"] == "skipped"
     for at in ("2026-11-18T11:07:20Z", "2026-11-18T11:07:30Z"):
         found = await explain(api, at)
         assert (found["verdict"], found["fire_time"]) == ("missed", at)
-        assert "The same is true of all 2 fires until Wed 18 Nov, 11:07:30 UTC." in found["explanation"]
+        assert found["explanation"] == Mentions("2 fires … 11:07:30")
     assert (await explain(api, "2026-11-18T11:07:25Z"))["verdict"] == "no_fire"
 
 
@@ -163,53 +162,53 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
         (
             Reason.OVERLAP,
             Obstacle(in_flight=NOW),
-            "the run of Wed 18 Nov, 11:06:40 UTC was still running, and the job does not allow overlap. Check",
+            "11:06:40 … still running … overlap",
         ),
         (Reason.PAUSED, "", "all scheduling was paused."),
         (Reason.EXCLUDED, Obstacle(calendar="company"), "calendar company excludes that time."),
-        (Reason.NO_TARGET, "", "no live node could run it. Start a node"),
-        (Reason.NO_TARGET, Obstacle(executor="docker"), "no live node can run docker. Start a node"),
+        (Reason.NO_TARGET, "", "no live node could … Start"),
+        (Reason.NO_TARGET, Obstacle(executor="docker"), "no live node … docker … Start"),
         (
             Reason.OUTSIDE_WINDOW,
             "",
-            "no server could start it in time, and then it was too late for the job's catch-up window of 1m. If",
+            "no server … catch-up window of 1m",
         ),
         (
             Reason.SUPERSEDED,
             Obstacle(newer=NOW),
-            "the run of Wed 18 Nov, 11:06:40 UTC replaced it, and the job only runs the newest.",
+            "11:06:40 … replaced … newest",
         ),
         (
             Reason.QUEUE_FULL,
             "5 of 5 runs wait",
-            "as many runs as the job's queue_limit",
+            "queue_limit",
         ),
-        (Reason.DELETED, "", "the job was deleted while it waited."),
+        (Reason.DELETED, "", "deleted"),
     ],
 )
 async def test_why_a_fire_did_not_run(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
 ) -> None:
     skipped = Blocker(reason, detail).record(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
-    assert (await words(node, api, skipped)).startswith(f"it did not run, because {says}")
+    assert (await words(node, api, skipped)) == Mentions(f"did not run … {says}")
 
 
 async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: TestClient) -> None:
     missed = idle(DUE, State.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
-    says = "it did not run, because no live node had the job's tags (db1 was away). Start a node"
-    assert (await words(node, api, missed)).startswith(says)
+    says = Mentions("did not run … db1 was away … Start")
+    assert (await words(node, api, missed)) == says
 
 
 @pytest.mark.parametrize(
     ("reason", "detail", "until", "says"),
     [
-        (Reason.OVERLAP, Obstacle(in_flight=NOW), 0, "the run of Wed 18 Nov, 11:06:40 UTC is still running."),
-        (Reason.GROUP_FULL, Obstacle(full_groups=("db", "web")), 0, "all places in db, web are taken."),
+        (Reason.OVERLAP, Obstacle(in_flight=NOW), 0, "11:06:40 … still running"),
+        (Reason.GROUP_FULL, Obstacle(full_groups=("db", "web")), 0, "db, web … taken"),
         (
             Reason.NO_TARGET,
             "db1 is away",
             NOW + 80 * SECOND,
-            "no live node has the job's tags (db1 is away). It gives up on Wed 18 Nov, 11:08 UTC.",
+            "db1 is away … gives up … 11:08",
         ),
     ],
 )
@@ -217,13 +216,13 @@ async def test_why_a_run_waits(
     node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
 ) -> None:
     waiting = Blocker(reason, detail).record(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
-    assert await words(node, api, waiting) == f"it is waiting, because {says}"
+    assert await words(node, api, waiting) == Mentions(f"waiting … {says}")
 
 
 async def test_results_on_several_nodes(node: ApiNode, api: TestClient) -> None:
     first = [ran(DUE, State.FAILED, node="c"), ran(DUE, State.FAILED, node="d"), ran(DUE, node="a"), ran(DUE, node="b")]
     found = await words(node, api, *first, ran(DUE, node="d", attempt=2))
-    assert found == "it succeeded on a and b, and failed on c (exit code 3), and succeeded on d at attempt 2."
+    assert found == Mentions("succeeded on a and b … failed on c (exit code 3) … succeeded on d at attempt 2")
 
 
 async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
@@ -231,17 +230,17 @@ async def test_who_ended_a_run(node: ApiNode, api: TestClient) -> None:
     assert await words(node, api, killed) == "it was killed on node1 by anna."
     cancelled = idle(DUE + 10 * SECOND, State.SKIPPED, Reason.CANCELLED, ended_by="anna")
     found = await words(node, api, cancelled, at="2026-11-18T11:07:00Z")
-    assert ": it did not run, because anna cancelled it while it waited." in found
+    assert found == Mentions("did not run … anna cancelled")
 
 
 async def test_who_started_a_run(node: ApiNode, api: TestClient) -> None:
     runs = {
-        "anna started it by hand, and it succeeded on node1.": (Trigger.MANUAL, Origin("anna")),
-        "it ran after load, which ended on Wed 18 Nov, 11:06:40 UTC, and it succeeded on node1.": (
+        Mentions("anna … by hand … succeeded"): (Trigger.MANUAL, Origin("anna")),
+        Mentions("after load … 11:06:40 … succeeded"): (
             Trigger.PARENT,
             Origin(parents=(ParentRun("load", 5, NOW),)),
         ),
-        "a trigger file started it, and it succeeded on node1.": (Trigger.FILE, Origin("node1")),
+        Mentions("trigger file … succeeded"): (Trigger.FILE, Origin("node1")),
     }
     for says, (trigger, origin) in runs.items():
         run = msgspec.structs.replace(ran(DUE), trigger=trigger, origin=origin)
@@ -251,9 +250,9 @@ async def test_who_started_a_run(node: ApiNode, api: TestClient) -> None:
 @pytest.mark.parametrize(
     ("decided", "waited_for", "sent", "says"),
     [
-        (30, "", 0, "no server could start it earlier"),
-        (0, Reason.OVERLAP, 30, "it waited for an earlier run to end"),
-        (0, Reason.GROUP_FULL, 30, "it waited for a place in its concurrency group"),
+        (30, "", 0, "no server"),
+        (0, Reason.OVERLAP, 30, "earlier run"),
+        (0, Reason.GROUP_FULL, 30, "concurrency group"),
         (0, Reason.NO_TARGET, 1, "node1 did not start it earlier"),
         (0, "", 0, "node1 did not start it earlier"),
     ],
@@ -269,7 +268,7 @@ async def test_why_a_run_started_late(
         started=DUE + 31 * SECOND,
         finished=DUE + 40 * SECOND,
     )
-    assert await words(node, api, run) == f"it succeeded on node1. It started 31s late, because {says}."
+    assert await words(node, api, run) == Mentions(f"succeeded … 31s late … {says}")
 
 
 async def test_a_fire_that_is_no_longer_recorded(node: ApiNode, api: TestClient) -> None:

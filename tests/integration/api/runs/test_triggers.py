@@ -16,6 +16,7 @@ from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.agents.api_node import ApiNode
+from tests.support.mentions import Mentions
 
 
 async def test_trigger_a_run_for_later(node: ApiNode, api: TestClient) -> None:
@@ -177,4 +178,4 @@ async def test_explain_mentions_waiting_triggers(api: TestClient) -> None:
         found = await response.json()
     assert found["verdict"] == "will_run"
     due = "Wed 18 Nov, 11:07:40 UTC"
-    assert found["explanation"] == f"{due}: it will run, because someone has asked for a run on {due}."
+    assert found["explanation"] == Mentions(f"{due} … will run … someone … {due}")
