@@ -45,8 +45,12 @@ class Admission:
 
     def routes(self, routes: Iterable[web.RouteDef]) -> list[web.RouteDef]:
         """Return the wrapped routes, followed by a route for all other requests."""
-        routes = (*routes, web.route("*", _ANY_PATH, self._handle_unrouted))
-        return [web.route(one.method, one.path, self._wrap(one.handler), **one.kwargs) for one in routes]
+        # aiohttp tries its patterns one by one, and only consecutive routes of the same path share a pattern.
+        by_path: dict[str, list[web.RouteDef]] = {}
+        for one in (*routes, web.route("*", _ANY_PATH, self._handle_unrouted)):
+            wrapped = web.route(one.method, one.path, self._wrap(one.handler), **one.kwargs)
+            by_path.setdefault(one.path, []).append(wrapped)
+        return [one for same_path in by_path.values() for one in same_path]
 
     def still_admits(self, request: web.Request) -> bool:
         """Return whether the caller of an open stream is still signed in with the same roles, and may still see the job

@@ -23,7 +23,7 @@ from dkronpy.api.base.describe import Doc, HttpHeader
 from dkronpy.api.base.idempotency import once
 from dkronpy.api.base.parameters import InBody, InPath
 from dkronpy.api.base.query import Alias, InQuery
-from dkronpy.api.base.responses import JsonResponse, answer, parse_field
+from dkronpy.api.base.responses import answer, parse_field
 from dkronpy.core.model.auth.roles import Need
 from dkronpy.core.model.records import Deed
 from dkronpy.core.model.unknown_fields import check_names, unknown_fields
@@ -72,6 +72,12 @@ class HandlerArgument(NamedTuple):
     description: str
     default: Any
     deferred: bool
+
+    @property
+    def fallback(self) -> object:
+        """The value of a query parameter that the request lacks."""
+        assert isinstance(self.source, InQuery)
+        return self.source.missing if self.default is inspect.Parameter.empty else self.default
 
 
 def inspect_arguments(target: Callable[..., object], path: str = "") -> Iterator[HandlerArgument]:
@@ -149,8 +155,8 @@ class Resource:
             for name, read, is_async in readers():
                 arguments[name] = await read(request) if is_async else read(request)
             result = await handler(self, request, **arguments)
-            if type(result) is JsonResponse or isinstance(result, web.StreamResponse):  # The first test is faster.
-                return result
+            if web.StreamResponse in type(result).__mro__:  # `isinstance` is slow with this abstract base class.
+                return cast("web.StreamResponse", result)
             return web.Response(status=204) if result is None else answer(request, result, status=status)
 
         return serve
@@ -167,13 +173,24 @@ class Resource:
                     return lambda request: request.match_info[key]
                 return lambda request: load(self._context, request, request.match_info[key])
             case InQuery():
-                default = source.missing if argument.default is inspect.Parameter.empty else argument.default
-                return partial(_read_query, key, source, default)
+                return partial(_read_query, key, source, argument.fallback)
             case InBody():
                 return partial(_read_document, argument.value_type, source) if source.schema is None else source.read
             case None:
-                fields = {field.name: self._make_reader(field) for field in inspect_arguments(argument.value_type)}
-                return lambda request: argument.value_type(**{name: read(request) for name, read in fields.items()})
+                return self._make_struct_reader(argument.value_type)
+
+    def _make_struct_reader(self, struct: Callable[..., object]) -> _Reader:
+        fields = list(inspect_arguments(struct))
+        defaults = {each.name: each.fallback for each in fields if each.source is not None and not each.deferred}
+        readers = [(each.name, each.key, self._make_reader(each)) for each in fields]
+
+        def read_struct(request: web.Request) -> object:
+            # A request uses few of a struct's many filters, so the others are not even read.
+            given = {key.partition("[")[0] for key in request.query}
+            values = {name: read(request) for name, key, read in readers if key in given or name not in defaults}
+            return struct(**defaults | values)
+
+        return read_struct
 
 
 class ContextResource(ContextUser, Resource):
