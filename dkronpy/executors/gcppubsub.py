@@ -57,7 +57,9 @@ class Credentials:
                 raise Failed(f"this node has no credentials for Google Cloud: {fix}") from None
             if isinstance(error, aiohttp.ClientResponseError):
                 raise Failed(f"Google refused the credentials: {said(error)}") from None
-            raise Failed(f"Google gave no token: {error or f'no answer within {_TOKEN_TIMEOUT_SECONDS} s'}") from None
+            raise Failed(
+                f"Google gave no token: {str(error) or f'no answer within {_TOKEN_TIMEOUT_SECONDS} s'}"
+            ) from None
         except (PyJWTError, ValueError, KeyError) as error:
             raise Failed(f"the credentials can't be used: {error!r}") from None
 
@@ -152,7 +154,7 @@ class GcpPubSub(Request[PubSubOptions]):
             return False
         except aiohttp.ClientError as error:
             raise Failed(
-                f"the connection to Pub/Sub broke: {error or type(error).__name__}; {_UNCONFIRMED_TEXT}"
+                f"the connection to Pub/Sub broke: {str(error) or type(error).__name__}; {_UNCONFIRMED_TEXT}"
             ) from None
         except (KeyError, ValueError) as error:
             raise Failed(f"the answer is not Pub/Sub's ({error!r}); {_UNCONFIRMED_TEXT}") from None

@@ -227,8 +227,9 @@ class Journal:
         """Replace the journal with `records`. If that fails, keep it, and try again at twice the size."""
         data = _FILE_HEADER + b"".join(map(_encode_frame, records))
         path = self._path.with_suffix(".new")
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        fd = None
         try:
+            fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
             allocated = math.ceil((len(data) + room) / _ALLOCATION_STEP_BYTES) * _ALLOCATION_STEP_BYTES
             _allocate(fd, 0, allocated)
             _write_all(fd, data, 0)
@@ -236,8 +237,9 @@ class Journal:
             path.rename(self._path)
         except OSError as error:
             log.warning("can't compact the journal: %s", error)
-            os.close(fd)
-            path.unlink(missing_ok=True)
+            if fd is not None:
+                os.close(fd)
+                path.unlink(missing_ok=True)
             self._compact_at = 2 * self._end
             return
         os.close(self._fd)

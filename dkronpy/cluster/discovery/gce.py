@@ -84,7 +84,7 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
             token = (await account.refresh(timeout=10)).value
             project = lookup["project_name"] or await account.get_project()
     except (aiohttp.ClientError, OSError, PyJWTError, ValueError, KeyError) as error:
-        raise DiscoveryError(f"can't sign in to Google Cloud: {error or type(error).__name__}: {fix}") from error
+        raise DiscoveryError(f"can't sign in to Google Cloud: {str(error) or type(error).__name__}: {fix}") from error
     if not project:
         raise DiscoveryError("the credentials name no project: add project_name")
     return token, project

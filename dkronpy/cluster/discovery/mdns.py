@@ -72,6 +72,6 @@ async def _open_zeroconf(interfaces: InterfaceChoice | list[str], version: IPVer
         async with AsyncZeroconf(interfaces, ip_version=version) as mdns:
             yield mdns
     except Error as error:
-        raise DiscoveryError(f"{error or type(error).__name__}: write a service such as _dkron._tcp") from error
+        raise DiscoveryError(f"{str(error) or type(error).__name__}: write a service such as _dkron._tcp") from error
     except (OSError, RuntimeError) as error:  # RuntimeError: no interface has an address
         raise DiscoveryError(f"{error}: check the network, and that UDP port 5353 can be shared") from error

@@ -50,6 +50,6 @@ async def fetch(
             return msgspec.json.decode(await response.read(), type=response_type)
     except (aiohttp.ClientError, OSError) as error:
         advice = fix if direct else "check the network and any proxy"
-        raise DiscoveryError(f"{base_url} does not answer: {error or type(error).__name__}: {advice}") from error
+        raise DiscoveryError(f"{base_url} does not answer: {str(error) or type(error).__name__}: {advice}") from error
     except msgspec.DecodeError as error:
         raise DiscoveryError(f"{base_url} gives an unexpected answer: {error}: check any proxy") from error

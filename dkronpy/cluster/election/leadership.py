@@ -411,4 +411,4 @@ class Leadership:
         except Conflict:
             return
         except (StoreError, TimeoutError) as error:
-            log.warning("no server has taken over the lead: %s", error or "no other server claimed")
+            log.warning("no server has taken over the lead: %s", str(error) or "no other server claimed")

@@ -140,7 +140,8 @@ def fields_of(text: str, job: str, hash: Hash) -> tuple[str, ...] | None:
     other schedules. ``text`` has no ``TZ=``."""
     words = text.split()
     name = words[0].lower()
-    if name in _CRON_NAMES and hash is Hash.INDEPENDENT:
+    # dsari has no `@minutely`, so that name keeps its usual meaning in dsari's format.
+    if name == "@minutely" or (name in _CRON_NAMES and hash is Hash.INDEPENDENT):
         words = ["0", *_CRON_NAMES[name].split()]
     elif name in _HASHED_NAMES:
         words, hash = ["H", *_HASHED_NAMES[name].split()], Hash.INDEPENDENT

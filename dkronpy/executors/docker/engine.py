@@ -81,7 +81,7 @@ class Engine:
             async with response:
                 raise EngineError(_parse_error_message(await response.read()), response.status)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            reason = error or type(error).__name__
+            reason = str(error) or type(error).__name__
             raise AwayError(f"the engine at {self._endpoint} does not answer: {reason}") from error
 
     async def call(self, method: str, path: str, body: object = None, **query: str | int) -> Any:

@@ -191,7 +191,7 @@ def _wrap_connection_errors() -> Generator[None]:
     try:
         yield
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        problem = f"the API server of Kubernetes does not answer: {error or type(error).__name__}"
+        problem = f"the API server of Kubernetes does not answer: {str(error) or type(error).__name__}"
         raise KubernetesError(problem) from error
 
 

@@ -248,15 +248,17 @@ async def test_a_compacted_journal_has_the_given_records_and_takes_more(path: Pa
     assert reopened(path) == [accepted(7), accepted(8)]
 
 
-def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.MonkeyPatch):
+@pytest.mark.parametrize("call", ["open", "posix_fallocate"])
+def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.MonkeyPatch, call: str):
     journal = Journal(path)
     journal.append([accepted(1)])
 
     def full(*_: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(os, "posix_fallocate", full)
-    journal.compact([], room=0)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, call, full)
+        journal.compact([], room=0)
     journal.append([accepted(2)])
     journal.close()
     assert reopened(path) == [accepted(1), accepted(2)]

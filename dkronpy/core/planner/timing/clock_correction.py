@@ -216,7 +216,7 @@ def _clamp(time: TimeNs | None, now: TimeNs) -> TimeNs | None:
 
 
 def _clamp_summary(summary: RunMark | None, now: TimeNs) -> RunMark | None:
-    return None if summary is None or summary.finished <= now else msgspec.structs.replace(summary, finished=now)
+    return None if summary is None else msgspec.structs.replace(summary, finished=min(summary.finished, now))
 
 
 def corrected_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:

@@ -115,6 +115,6 @@ class OverdueFires:
                 await self._history.catch_up()
                 newest = await self._history.query(Query(job=name), limit=1)
         except (HistoryError, TimeoutError) as error:
-            log.debug("can't check a fire: %s", error or "the history does not answer", extra={"job": name})
+            log.debug("can't check a fire: %s", str(error) or "the history does not answer", extra={"job": name})
             return True
         return any(max(execution.group, execution.last) >= fire for execution in newest.executions)

@@ -175,7 +175,7 @@ class StandstillReporter:
                     ALARM, Alarm(self._reason, self._since, self.name, ended=ended, title=self._reason)
                 )
         except (StoreError, TimeoutError) as error:
-            log.warning("can't record the end of a standstill yet: %s", error or "the store does not answer")
+            log.warning("can't record the end of a standstill yet: %s", str(error) or "the store does not answer")
             return
         self._broadcast_event(Said.OVER)
         self._forget()

@@ -116,7 +116,7 @@ class Auditor(Writer):
             async with asyncio.timeout(LAST):
                 await self._flush()
         except (StoreError, TimeoutError) as error:
-            log.warning("%d acts are not in the store: %s", len(self._unwritten), error or "it does not answer")
+            log.warning("%d acts are not in the store: %s", len(self._unwritten), str(error) or "it does not answer")
 
     async def _flush(self) -> None:
         while part := dict(list(self._unwritten.items())[:_EVENTS_PER_COMMIT]):

@@ -235,7 +235,7 @@ class MysqlHistory(ServerHistory[Connection]):
 
     def _translated(self, error: Exception) -> Exception:
         if isinstance(error, OSError | TimeoutError | EOFError):
-            return HistoryAway(f"the history in MySQL failed: {error or type(error).__name__}")
+            return HistoryAway(f"the history in MySQL failed: {str(error) or type(error).__name__}")
         if not isinstance(error, errors.MySQLError) or isinstance(error, errors.DataError):
             return error
         code = error.args[0] if error.args else None

@@ -263,7 +263,7 @@ class PostgresHistory(ServerHistory[Connection]):
         await connection.execute("COMMIT")
 
     def _translated(self, error: Exception) -> Exception:
-        message = advised(f"the history in PostgreSQL failed: {error or type(error).__name__}")
+        message = advised(f"the history in PostgreSQL failed: {str(error) or type(error).__name__}")
         match error:
             case asyncpg.DiskFullError():
                 return HistoryFull(f"{message}; free some space on its disk")

@@ -95,3 +95,7 @@ def test_dsari_in_words():
     words = describe("30 2 * * * *", "hello", Hash.DSARI)
     assert words == "Every second, at 30 minutes past the hour, between 02:00 and 02:59"
     assert describe("@daily", "hello", Hash.DSARI) == "At 11:10:32"
+
+
+def test_minutely_means_the_same_in_dsaris_format():
+    assert describe("@minutely", "hello", Hash.DSARI) == describe("@minutely", "hello")
