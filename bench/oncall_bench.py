@@ -128,7 +128,7 @@ class Office(Watched):
     def _lose_executions(self) -> None:
         for name, (since, _) in self._away.items():
             if self.now - since > LOST_AFTER:
-                keys = [execution.key for execution in self.board.ordered() if execution.node == name]
+                keys = [execution.key for execution in self.board.runs.dispatched() if execution.node == name]
                 self.board.inbox.lost += [(key, "its node was out of contact for too long") for key in keys]
 
     def _carry_out(self, step: Step) -> None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Sequence
 from typing import Final
 
 MAX_LINE: Final = 300
+MAX_LISTED_NAMES: Final = 10
 _ESCAPE_SEQUENCE_PATTERN: Final = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours, cursor
     r"|\x1b[\]PX^_].*?(?:\x1b\\|\x07|$)"  # titles, links, device control
@@ -42,3 +44,9 @@ def one_line(text: str, limit: int = MAX_LINE) -> str:
     """Return the text as one line of at most `limit` characters."""
     line = " ".join(plain(text.replace("\r", " ")).split())
     return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
+
+
+def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:
+    """Join at most `limit` names for a message, and count the rest: `a, b and 3 more`."""
+    rest = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + rest

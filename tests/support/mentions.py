@@ -18,3 +18,8 @@ class Mentions:
 
     def __hash__(self) -> int:
         return hash(self.facts)
+
+
+def each_mentions(messages, *facts: str) -> bool:
+    """Whether there is one message for each item of `facts`, and each message has its facts."""
+    return [str(message) for message in messages] == [Mentions(item) for item in facts]

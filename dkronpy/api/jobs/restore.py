@@ -29,7 +29,8 @@ from dkronpy.storage.catalog.chains import definition
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Change, Mirror
 from dkronpy.storage.catalog.writers.jobs import Jobs
-from dkronpy.storage.catalog.writing import Owned, first_names
+from dkronpy.storage.catalog.writing import Owned
+from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
 
@@ -136,7 +137,7 @@ class RestoreRoutes(ContextResource, tag="jobs"):
             backup.require_all()
         await backup.store(self._catalog.jobs, by=by(request), since={})
         if backup.refused:
-            log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
+            log.warning("a restore has left out %s", join_names([name for name, _ in backup.refused]))
         await self._wait_for_counters(backup.counters)
         provisions = self._context.provisions
         jobs = unhurried(backup.jobs.items())

@@ -8,9 +8,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Listing, join_first
+from dkronpy.cli.base.output import Column, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable, when
 from dkronpy.cli.base.terminal import WHEN, show_relative, show_time
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Leaver, Token
@@ -96,7 +97,7 @@ def aftermath(revoked: Token | Leaver) -> list[str]:
         lines.append(f"These tokens were made by {name}, and still work: {', '.join(tokens)}")
         lines.append("  End one: dkron token revoke NAME")
     if jobs := revoked.get("ping_jobs"):
-        lines.append(f"{name} could read the ping URLs of these jobs: {join_first(jobs, _MAX_LISTED_JOBS)}")
+        lines.append(f"{name} could read the ping URLs of these jobs: {join_names(jobs, _MAX_LISTED_JOBS)}")
         lines.append(f"  See which were read: dkron activity --by {shlex.quote(name)} --kind ping")
         lines.append("  Replace one: dkron job ping JOB --renew")
     return lines

@@ -123,12 +123,6 @@ def pairs(values: Mapping[str, object] | None) -> str:
     return ", ".join(f"{key}={value}" for key, value in (values or {}).items())
 
 
-def join_first(names: Sequence[str], limit: int) -> str:
-    """Join at most `limit` names, and count the rest: `a, b and 3 more`."""
-    rest = f" and {len(names) - limit} more" if len(names) > limit else ""
-    return ", ".join(names[:limit]) + rest
-
-
 def pluralize(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 

@@ -14,6 +14,7 @@ from dkronpy.cli.base.agent_options import add_agent_command, load_config
 from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.parser import Parser, Subcommands, make_parser
 from dkronpy.cli.base.terminal import Progress
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings
@@ -140,7 +141,6 @@ def run_restore(context: Context, arguments: Namespace) -> None:
     from dkronpy.cluster.config import Backend
     from dkronpy.storage.backup.restore import restore
     from dkronpy.storage.catalog.keys import Keys
-    from dkronpy.storage.catalog.writing import first_names
 
     overwrite, paused = _OVERWRITE_FLAG in arguments.words, _PAUSED_FLAG in arguments.words
     paused_at = time.time_ns() if paused else None
@@ -174,7 +174,7 @@ def run_restore(context: Context, arguments: Namespace) -> None:
         context.warn(f"warning: {warning}")
     if keyless:
         context.note(
-            f"dkron: warning: no key here decrypts {first_names(keyless)}. Start the servers with the old cluster's "
+            f"dkron: warning: no key here decrypts {join_names(keyless)}. Start the servers with the old cluster's "
             f"--encrypt. If it had none, first copy store.key from its data directory to {settings.data_dir}. Without "
             "the key, you have to set these secrets again."
         )

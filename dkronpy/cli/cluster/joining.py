@@ -12,8 +12,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.base.context import CommandError, Context, Exit
-from dkronpy.cli.base.output import Column, Listing, join_first, plain
+from dkronpy.cli.base.output import Column, Listing, plain
 from dkronpy.cli.base.parser import Subcommands, add_command
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import CommandLine, JoinCommand, Untagged, UntaggedChoice
@@ -102,7 +103,7 @@ def _ask_for_choice(context: Context, untagged: Untagged) -> str | None:
     """Ask where jobs without tags should run; None if there is nothing to decide. Raises CommandError if unanswered."""
     if len(untagged["nodes"]) > 1 or not untagged["jobs"]:
         return None
-    names = join_first([job["name"] for job in untagged["jobs"]], _MAX_LISTED_JOBS)
+    names = join_names([job["name"] for job in untagged["jobs"]], _MAX_LISTED_JOBS)
     problem = f"jobs without tags would also run on the new node: {names}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise CommandError(problem, Exit.USAGE, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
@@ -155,7 +156,7 @@ def _apply_choice(context: Context, choice: str, jobs: Sequence[str] = ()) -> Un
 def _describe_outcome(choice: str, result: UntaggedChoice) -> list[str]:
     """Return what a choice has done, and what is left to do."""
     lines: list[str] = []
-    names = join_first(result["jobs"], _MAX_LISTED_JOBS)
+    names = join_names(result["jobs"], _MAX_LISTED_JOBS)
     if result["jobs"] and choice == "all":
         lines.append(f"These jobs run on every node: {names}")
     elif result["jobs"]:

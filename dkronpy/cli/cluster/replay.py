@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Column, Format, Listing, join_first, pluralize
+from dkronpy.cli.base.output import Column, Format, Listing, pluralize
 from dkronpy.cli.base.parser import Subcommands, add_command, when
 from dkronpy.cli.base.terminal import WHEN, Progress, show_time
 from dkronpy.core.values.units import TimeNs
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.features.replay.findings import Findings
@@ -158,5 +159,5 @@ def _limit_differences(differences: list[dict[str, str]]) -> list[dict[str, str]
 
 def _describe_gap(gap: dict[str, Any]) -> str:
     """Say how many decisions of which jobs could not be checked."""
-    names = join_first(gap["jobs"], _MAX_LISTED_JOBS)
+    names = join_names(gap["jobs"], _MAX_LISTED_JOBS)
     return f"{pluralize(gap['decisions'], 'decision')} of {names}" if gap["decisions"] else names

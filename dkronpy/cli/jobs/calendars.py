@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.base.context import CommandError, Context, Exit
 from dkronpy.cli.base.files import display_name, read_argument
-from dkronpy.cli.base.output import Column, Field, Listing, join_first, pluralize
+from dkronpy.cli.base.output import Column, Field, Listing, pluralize
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group, add_repeatable
 from dkronpy.cli.base.terminal import show_blackout
 from dkronpy.client import NotFound
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Calendar
@@ -142,7 +143,7 @@ def _describe_next_events(response: dict[str, Any]) -> str:
 
 def _describe_exclusions(calendar: Calendar) -> str:
     parts = [
-        join_first(calendar["days"], 3),
+        join_names(calendar["days"], 3),
         f"holidays of {', '.join(calendar['holidays'])}" if calendar["holidays"] else "",
         "iCalendar events" if calendar["icalendar"] else "",
         "blackouts" if calendar["blackouts"] else "",

@@ -6,8 +6,9 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.base.context import Context
-from dkronpy.cli.base.output import Column, Field, Listing, join_first
+from dkronpy.cli.base.output import Column, Field, Listing
 from dkronpy.cli.base.parser import Subcommands, add_command, add_group
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Executor, ExecutorOption
@@ -25,7 +26,7 @@ def add_commands(commands: Subcommands) -> None:
 _LISTING = Listing(
     (
         Column("NAME", "name", whole=True),
-        Column("NODES", lambda executor: join_first(executor["nodes"], 5) or "none"),
+        Column("NODES", lambda executor: join_names(executor["nodes"], 5) or "none"),
         Column("PACKAGE", "package", rank=1),
         Column("DESCRIPTION", lambda executor: executor["description"].partition("\n")[0], rank=2, least=20),
     ),

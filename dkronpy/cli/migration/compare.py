@@ -11,10 +11,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.base.context import CommandError, Context, Exit, as_usage_error
-from dkronpy.cli.base.output import Column, Field, Format, Listing, join_first, plain
+from dkronpy.cli.base.output import Column, Field, Format, Listing, plain
 from dkronpy.cli.base.parser import Subcommands, add_command, add_repeatable
 from dkronpy.cli.base.terminal import show_time, wrapped
 from dkronpy.core.values.units import parse_duration, show_span
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Comparison, ComparisonDetails
@@ -87,7 +88,7 @@ def compare(context: Context, arguments: Namespace) -> Exit:
     else:
         _print_table(context, shown)
     if ran_twice := [row["job"] for row in shown if (row["difference"] or {}).get("kind") == "twice"]:
-        listed = join_first(ran_twice, _MAX_LISTED_JOBS)
+        listed = join_names(ran_twice, _MAX_LISTED_JOBS)
         context.note(f"dkron: RAN TWICE: {listed}: the old scheduler runs what was taken from it")
     return Exit.OK if green and len(green) == len(shown) else Exit.FAILED
 
@@ -129,7 +130,7 @@ def _print_table(context: Context, comparisons: Sequence[Comparison]) -> None:
             causes.setdefault(row["summary"], []).append(row["job"])
     for summary, names in causes.items():
         output.line()
-        output.line(join_first(names, _MAX_LISTED_JOBS), "bold")
+        output.line(join_names(names, _MAX_LISTED_JOBS), "bold")
         for line in wrapped(plain(summary), max(output.terminal.size[0] - 2, 20)):
             output.line(f"  {line}")
     output.line()
@@ -143,7 +144,7 @@ def _format_status(comparison: Comparison) -> str:
 def _explain_status(comparison: Comparison) -> str:
     # A dependent job has no schedule to compare, so it takes the status of its parents.
     if comparison["follows"]:
-        return f"follows {join_first(comparison['follows'], _MAX_LISTED_JOBS)}"
+        return f"follows {join_names(comparison['follows'], _MAX_LISTED_JOBS)}"
     if (cutover := comparison["move"]) is not None and (cutover["waiting"] or cutover["failure"]):
         return "the switch waits" if cutover["waiting"] else "the switch was called off"
     if (difference := comparison["difference"]) is None:

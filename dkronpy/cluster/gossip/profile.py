@@ -4,7 +4,6 @@ A node that misses a probe is suspected, and declared dead unless it refutes the
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -93,16 +92,3 @@ LOCAL: Final = Profile(
 """The profile for nodes on one machine, which detects failures faster."""
 
 PROFILES: Final = {"lan": LAN, "wan": WAN, "local": LOCAL}
-
-
-# ---- Pauses between attempts to reach a node that may be starting.
-
-_FIRST: Final = 0.5
-
-
-def pauses(longest: float) -> Iterator[float]:
-    """Yield pauses in seconds without end: first a short one, then twice as long each time, up to `longest`."""
-    pause = _FIRST
-    while True:
-        yield min(pause, longest)
-        pause = min(2 * pause, longest)

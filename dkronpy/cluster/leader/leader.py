@@ -312,7 +312,7 @@ class Leader:
         """Declare the executions of nodes lost that have been out of contact for too long. By then, the nodes'
         permission to start runs has expired."""
         lost_after = self._resources.lost_after / 1e9
-        for execution in self._board.ordered():
+        for execution in self._board.runs.dispatched():
             overdue = self.sessions.missing_for(execution.node) > lost_after
             if overdue and not awaits_its_node(self._board, execution):
                 self._board.inbox.lost.append((execution.key, OUT_OF_CONTACT))

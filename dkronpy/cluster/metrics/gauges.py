@@ -125,7 +125,7 @@ class LeaderView:
 
     def running(self) -> list[RunningRow]:
         """Return the executions in flight."""
-        runs = self.board.ordered()
+        runs = self.board.runs.dispatched()
         return [RunningRow(run.job, run.id, run.fire, run.started) for run in runs]
 
 
@@ -143,8 +143,8 @@ class LeaderGauges(Collector):
         for name, help_text, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag),
             ("dkron_jobs", "Scheduled jobs.", len(leader.counted())),
-            ("dkron_queued_executions", "Retries that wait for their time.", len(board.retries)),
-            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, board.in_flight.values()))),
+            ("dkron_queued_executions", "Retries that wait for their time.", len(board.runs.retries)),
+            ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, board.runs.in_flight.values()))),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),
             ("dkron_groups_in_store", "Runs not yet moved to the history.", len(board.runs)),
             (

@@ -7,7 +7,6 @@ import logging
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Any
 
 from aiohttp import (
     ClientConnectorError,
@@ -20,7 +19,7 @@ from aiohttp import (
     WSServerHandshakeError,
 )
 
-from dkronpy.cluster.rpc.channel import ChannelError, Keys, greet, one_by_one
+from dkronpy.cluster.rpc.channel import ChannelError
 from dkronpy.cluster.rpc.tls import NO_CERTIFICATE, Tls
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 from dkronpy.util.tls.outgoing import reason
@@ -88,29 +87,6 @@ class Dialer:
 
         async with await self._dial_preferring_tls(address, dial) as socket:
             yield socket
-
-    async def ask(
-        self,
-        peer: str,
-        address: str,
-        path: str,
-        request: object,
-        *,
-        kind: str,
-        node: str,
-        keys: Keys,
-        reply: Any,
-        longest: int,
-    ) -> Any:
-        """Send one request to `peer` over a new channel, and return its reply, which has the type `reply`. For `kind`,
-        `node` and `keys`, see `greet`. Raises ChannelError, ClientError, OSError."""
-        async with self.connect(address, path, longest=longest) as socket:
-            channel = await greet(socket, kind, node, keys, reply)
-            if channel.peer != peer:
-                raise WrongPeer(f"{address} is {channel.peer}")
-            channel.send(request)
-            async with one_by_one(channel) as replies:
-                return await anext(replies)
 
     async def _dial_preferring_tls(self, address: str, dial: Dial) -> ClientWebSocketResponse:
         if self._tls is None:

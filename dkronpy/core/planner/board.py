@@ -72,12 +72,6 @@ class Board(Definitions):
         self.start_failures = StartFailures()
         self.queue = RunQueue(snapshot.limits)
         self.runs = RunTable(self.queue)
-        self.in_flight = self.runs.in_flight  # MOVED
-        self.retries = self.runs.retries  # MOVED
-        self.ordered = self.runs.dispatched  # MOVED
-        self.execution = self.runs.execution  # MOVED
-        self.end_run = self.runs.end_run  # MOVED
-        self.remove_run = self.runs.remove_run  # MOVED
         self.triggers: dict[tuple[str, int], TriggerRecord] = dict(snapshot.triggers)
         self.new_triggers: deque[tuple[str, int]] = deque(sorted(snapshot.triggers, key=lambda key: key[1]))
         """Triggers that no plan has handled yet."""

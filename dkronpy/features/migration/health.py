@@ -9,12 +9,13 @@ from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault, HealthCheck, NodeCheck
 from dkronpy.core.model.job import Job
-from dkronpy.features.alerts.watchdog.cluster_faults import NAMED, NAMED_DOUBLED, sentences, some
+from dkronpy.features.alerts.watchdog.cluster_faults import NAMED, NAMED_DOUBLED, sentences
 from dkronpy.features.feature import Host
 from dkronpy.features.migration.model.move import Move
 from dkronpy.features.migration.store.comparisons import Comparisons
 from dkronpy.features.migration.store.moves import moving_jobs
 from dkronpy.features.migration.takeover import Successor
+from dkronpy.util.plain_text import join_names
 
 STUCK: Final = 120.0
 FIRST_LOOK: Final = 10.0
@@ -66,7 +67,7 @@ def doubled_jobs(names: Sequence[str]) -> Fault:
     """Return the fault for jobs that their old schedulers still run after the cutover."""
     return Fault(
         "Jobs run twice: here and at their old scheduler.",
-        f"It runs these again, although they were taken from it: {some(names, NAMED_DOUBLED)}. Stop them there, and "
+        f"It runs these again, although they were taken from it: {join_names(names, NAMED_DOUBLED)}. Stop them there, and "
         "in any tool that writes its configuration. This ends when a later fire has run only here. "
         f"To see where and when: dkron compare {names[0]}",
         FIRST_LOOK,

@@ -29,9 +29,10 @@ from dkronpy.features.migration.model.takeover import RaftLog, Takeover
 from dkronpy.features.migration.sources.dkron.data.directory import DkronData, is_data_dir, read_data_dir
 from dkronpy.features.migration.sources.dkron.importer import mapped
 from dkronpy.storage.catalog.catalog import Catalog
-from dkronpy.storage.catalog.writing import JobError, Writer, first_names
+from dkronpy.storage.catalog.writing import JobError, Writer
 from dkronpy.storage.history.contract import History, HistoryError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
 
@@ -203,7 +204,7 @@ class Successor(Writer):
     def faults(self) -> list[str]:
         """Return a message if some nodes still run Dkron. Jobs that also have other nodes would skip them silently."""
         if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
-            return [f"Dkron still runs on {first_names(remaining)}: these nodes get no jobs until you replace it"]
+            return [f"Dkron still runs on {join_names(remaining)}: these nodes get no jobs until you replace it"]
         return []
 
     def warnings(self) -> list[str]:
@@ -235,7 +236,7 @@ class Successor(Writer):
             return f"Dkron's jobs were not taken over, because the cluster has jobs of its own: {command} adds them"
         if missing := [name for name in state.left_out if name not in self._mirror.jobs]:
             return (
-                f"Dkron's jobs {first_names(missing)} were not taken over, and don't run: {command} --dry-run says why"
+                f"Dkron's jobs {join_names(missing)} were not taken over, and don't run: {command} --dry-run says why"
             )
         return self._newer_data_warning
 
@@ -264,6 +265,6 @@ def _log_changes(imported: Sequence[Mapped], refused: Sequence[tuple[str, str]])
         for change in job.changes:
             changes.setdefault(change.text, []).append(job.name)
     for text, names in changes.items():
-        log.warning("Dkron's %s %s: %s", "job" if len(names) == 1 else "jobs", first_names(names), text)
+        log.warning("Dkron's %s %s: %s", "job" if len(names) == 1 else "jobs", join_names(names), text)
     for name, problem in refused:
         log.error("Dkron's job %s was not taken over, and does not run: %s", name, problem)

@@ -83,10 +83,10 @@ class Scene:
             for step in _finish_run(board, executions, max(execution.finished or 0 for execution in executions)):
                 yield from (run for run in step.decided if run.job == self.job.name)
             for job, group in list(board.runs):
-                board.end_run(board.runs[job, group])
+                board.runs.end_run(board.runs[job, group])
                 if group in board.queue.by_job.get(job, ()):
                     board.queue.remove(job, group)
-                board.remove_run(job, group)
+                board.runs.remove_run(job, group)
 
     def _build_state(self, fire: TimeNs | None) -> Board:
         """Return a scheduler state in which the job's fires from `fire` on are due, or no fires if that is None."""

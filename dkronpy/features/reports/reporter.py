@@ -89,7 +89,7 @@ class Reporter(TermTask):
         settings = self._settings()
         if not any(told_at_start(settings)) or message.key[0] == PROBE:
             return
-        execution = self._board.execution(message.key)
+        execution = self._board.runs.execution(message.key)
         job = None if execution is None else self._board.job_of(execution)
         if execution is not None and job is not None:
             running = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
@@ -123,7 +123,7 @@ class Reporter(TermTask):
 
     def _needs_output(self, key: Key) -> bool:
         """Return whether an execution's processors have yet to run."""
-        execution = self._board.execution(key)
+        execution = self._board.runs.execution(key)
         job = None if execution is None else self._board.job_of(execution)
         return job is not None and bool(job.processors) and key not in self._board.runs[key[:2]].reports_sent
 

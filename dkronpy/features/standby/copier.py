@@ -28,8 +28,9 @@ from dkronpy.storage.catalog.kinds import AnyKind, Standby
 from dkronpy.storage.catalog.mirror import Mirror, Versioned
 from dkronpy.storage.catalog.writers.jobs import Jobs
 from dkronpy.storage.catalog.writers.secrets import JobSecrets, Sealing
-from dkronpy.storage.catalog.writing import Writer, first_names, guard
+from dkronpy.storage.catalog.writing import Writer, guard
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
+from dkronpy.util.plain_text import join_names
 
 AT_ONCE: Final = 32
 PAGE: Final = 10_000
@@ -96,7 +97,7 @@ class Copier(Writer):
         self._to_copy = {key: self._to_copy[key] for keys in keys_by_problem.values() for key in keys}
         if deleted := sorted(self._deleted_only_here()):
             keys_by_problem[_DELETED_MESSAGE] = deleted
-        return Copied(tuple(problem.format(first_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
+        return Copied(tuple(problem.format(join_names(keys)) for problem, keys in keys_by_problem.items()), unseen)
 
     def _queue_changes(self, response: Bulletin) -> bool:
         """Queue the changed records, and return whether all changes are known now."""

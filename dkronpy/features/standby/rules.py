@@ -15,7 +15,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.planner.placement.targeting import Candidates
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.standby.model import BY, Bulletin, Pairing, Stance, gives_way
-from dkronpy.storage.catalog.writing import first_names
+from dkronpy.util.plain_text import join_names
 
 LONGEST_ROUND: Final = 8 * SECOND
 """A longer gap between two attempts means that this server was frozen or overloaded, so the excess isn't downtime."""
@@ -135,7 +135,7 @@ def unfit(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
     candidates = Candidates(nodes)
     running = (job for job in jobs if not (job.disabled or job.shadow or job.external))
     unplaceable = sorted(job.name for job in running if not _has_node(candidates, job))
-    return [f"no node here has the tags and the executor of {first_names(unplaceable)}"] if unplaceable else []
+    return [f"no node here has the tags and the executor of {join_names(unplaceable)}"] if unplaceable else []
 
 
 def _has_node(candidates: Candidates, job: Job) -> bool:

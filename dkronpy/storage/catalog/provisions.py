@@ -11,7 +11,7 @@ from typing import Final
 from dkronpy.core.model.auth.credentials import no_secret
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.references import Reference, no_channel, references
-from dkronpy.storage.catalog.writing import MOST_NAMED
+from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 _MAX_WARNINGS: Final = 20
 _NO_ADDRESS_MESSAGE: Final = "notify names the owner, but owner_email is empty: set it"
@@ -63,7 +63,7 @@ class Provisions:
 
 def _format_job_names(jobs: Collection[str]) -> str:
     """Name the first few jobs. `jobs` may hold all jobs of a large cluster, so it is not sorted as a whole."""
-    first = ", ".join(heapq.nsmallest(MOST_NAMED, jobs))
-    if len(jobs) > MOST_NAMED:
+    first = ", ".join(heapq.nsmallest(MAX_LISTED_NAMES, jobs))
+    if len(jobs) > MAX_LISTED_NAMES:
         return f"{len(jobs)} jobs, such as {first}"
     return f"job {first}" if len(jobs) == 1 else f"jobs {first}"

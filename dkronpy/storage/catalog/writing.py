@@ -26,9 +26,6 @@ from dkronpy.storage.store.contract import MAX_PARTS, Conflict, Delete, Guard, O
 
 # ---- Errors.
 
-MOST_NAMED: Final = 10
-"""The number of jobs or tokens that an error message lists."""
-
 
 class JobError(Exception):
     """A write that can't be done. `field` names the job's field at fault, or is "" for the job as a whole."""
@@ -109,12 +106,6 @@ class Owned(JobError):
     @classmethod
     def group(cls, name: str, group: ConcurrencyGroup) -> Self:
         return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --take")
-
-
-def first_names(names: Sequence[str]) -> str:
-    """Return the first names and how many more there are, for an error."""
-    more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-    return ", ".join(names[:MOST_NAMED]) + more
 
 
 def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:

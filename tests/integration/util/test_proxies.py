@@ -17,7 +17,7 @@ from dkronpy.core.model.runs.execution import State
 from dkronpy.features.alerts.messages.http import NotSent, send
 from dkronpy.features.alerts.watchdog.heartbeat import call_monitor
 from tests.integration.runner.test_http_failures import failure, get, redirect
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 from tests.support.outside.raw_server import RawServer, raw_server, stall
 from tests.support.processes import free_port
 
@@ -112,7 +112,7 @@ async def test_a_proxy_that_refuses_a_tunnel(monkeypatch: pytest.MonkeyPatch):
     async with raw_server(b"HTTP/1.1 407 Who\r\nContent-Length: 0\r\n\r\n") as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:p%40ss@{proxy.address}")
         message = await failure(f"https://{place}/")
-        assert_facts(message, "407 … https_proxy")
+        assert str(message) == Mentions("407 … https_proxy")
         assert "ann:" not in message
         with pytest.raises(NotSent, match=re.escape(message)):
             await notification(f"https://{place}/")
@@ -143,7 +143,7 @@ async def test_a_proxy_that_can_not_be_used(monkeypatch: pytest.MonkeyPatch):
     ):
         monkeypatch.setenv("http_proxy", setting)
         message = await failure(url)
-        assert_facts(message, facts)
+        assert str(message) == Mentions(facts)
         assert "hunter2" not in message
         with pytest.raises(NotSent, match=re.escape(message)):
             await notification(url)

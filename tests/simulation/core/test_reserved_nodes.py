@@ -16,7 +16,7 @@ from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.core.test_scheduling import check, quiet, run
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 A, B = Limits(users=("a",), agent_user="root"), Limits(users=("b",), agent_user="root")
 PLACES = {"one": {"dc": "eu:1"}, "two": {"dc": "eu:2"}, "each": {"dc": "eu"}, "all": {}}
@@ -82,7 +82,7 @@ def test_a_job_that_no_node_allows_is_missed_with_the_reason() -> None:
     assert world.ran("job") == {("", State.SKIPPED)}
     (record,) = world.history.values()
     assert record.reason == Reason.NO_TARGET
-    assert_facts(record.error, "n1 and n2 … allow-su … as c … n3 … allow-executors … shell")
+    assert str(record.error) == Mentions("n1 and n2 … allow-su … as c … n3 … allow-executors … shell")
     state = world.store.states["job"]
     assert (state.status, state.missed_count) == (JobStatus.FAILED, 1)
     assert state.outage is not None
@@ -151,7 +151,7 @@ def test_a_run_is_missed_if_all_its_nodes_turn_out_to_refuse_it() -> None:
     world.advance(3 * SECOND)
     (record,) = world.history.values()
     assert (record.state, record.reason) == (State.SKIPPED, Reason.NO_TARGET)
-    assert_facts(record.error, "n1 … allow-su … as a")
+    assert str(record.error) == Mentions("n1 … allow-su … as a")
     state = world.store.states["job"]
     assert (state.status, state.missed_count, world.store.runs) == (JobStatus.FAILED, 1, {})
 

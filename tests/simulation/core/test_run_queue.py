@@ -15,7 +15,7 @@ from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import check, quiet, run
 from tests.simulation.world import World
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 POLICIES = [policy for policy in Concurrency if policy is not Concurrency.ALLOW]
 
@@ -358,4 +358,4 @@ def test_a_run_that_never_ends_is_an_outage_of_its_job() -> None:
     world.advance(20 * SECOND)
     outage = world.store.states["job"].outage
     assert outage is not None
-    assert_facts(outage.detail, "3 fires … skipped")
+    assert str(outage.detail) == Mentions("3 fires … skipped")

@@ -294,7 +294,9 @@ class Week(Watched):
                 if self.board is not None:
                     self.board.inbox.ended.append(node.ended[key])
         if self.board is not None and self._away:
-            self.board.inbox.lost += [(one.key, "n2 is gone") for one in self.board.ordered() if one.node in self._away]
+            self.board.inbox.lost += [
+                (one.key, "n2 is gone") for one in self.board.runs.dispatched() if one.node in self._away
+            ]
 
     # ---- The log.
 
@@ -353,12 +355,12 @@ class Week(Watched):
 
     def live(self):
         """Jump from event to event. After the week, the runs in flight get the time to end."""
-        while self.now < END or self.board is None or (self.board.in_flight and self.now < END + DAY):
+        while self.now < END or self.board is None or (self.board.runs.in_flight and self.now < END + DAY):
             times = [self.now + HOUR, *(end for node in self.nodes.values() for end in node.running.values())]
             times += [time for time, _, _ in self._script[:1]]
             if (board := self.board) is not None:
                 times += [board.wake_at(self.now) or inf, *(one.not_before for one in self._unsent().values())]
-                times += [self.now + TICK] if board.in_flight or board.queue.by_job or self.unseen else []
+                times += [self.now + TICK] if board.runs.in_flight or board.queue.by_job or self.unseen else []
             self.now = max(min(times), self.now + SECOND // 100)
             self.settle()  # the leader looks at its clock every second
             while self._script and self._script[0][0] <= self.now:

@@ -20,8 +20,7 @@ from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
 from dkronpy.features.alerts.messages.facts import Facts, JobFacts, Presence
 from dkronpy.features.alerts.messages.message import Link, Section, counted, sentence
 from dkronpy.features.alerts.messages.one_job import Standing, describe, headline, remark
-from dkronpy.storage.catalog.writing import first_names
-from dkronpy.util.plain_text import MAX_LINE, plain
+from dkronpy.util.plain_text import MAX_LINE, join_names, plain
 
 Row = tuple[str, str]
 
@@ -131,7 +130,7 @@ def _execution_rows(job: JobFacts, execution: Execution, format_time: Clock) -> 
         yield "Node", execution.node
     elif len(job.run) > 1:
         nodes = [failed.node for failed in job.failed]
-        yield "Failed on" if execution.state.final else "Runs on", first_names(nodes)
+        yield "Failed on" if execution.state.final else "Runs on", join_names(nodes)
     by = f" by {execution.origin.by}" if execution.origin is not None and execution.origin.by else ""
     late = execution.started - execution.fire if execution.started and execution.fire else 0
     delay = f", started {span(late)} late" if late >= SECOND else ""

@@ -312,7 +312,7 @@ def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:
 
 def _describe_oldest_run(board: Board, job: str) -> str:
     """Say where and for how long the job's oldest run has been running. Return "" if no run is running."""
-    group = min(board.in_flight.get(job, ()), default=0)
+    group = min(board.runs.in_flight.get(job, ()), default=0)
     executions = board.runs[job, group].executions.values() if group else ()
     for execution in executions:
         if execution.state is State.RUNNING and execution.started:

@@ -96,7 +96,7 @@ def _block_dependents_again(alerts: Alerts, step: Step, job: Job, execution: Exe
 def _unfinished_runs(board: Board) -> Iterator[Run]:
     """Yield the unfinished runs. Thousands may be queued, so skip a job's queued runs once its outage covers their
     delay, unless the job has dependents."""
-    for name, groups in board.in_flight.items():
+    for name, groups in board.runs.in_flight.items():
         yield from (board.runs[name, group] for group in groups)
     for name, groups in board.queue.by_job.items():
         for group in groups:

@@ -236,7 +236,7 @@ class Review:
         if (due := self._next_reminder(entry)) is None or not self._has_reached(due):
             return False
         self.watched = True
-        open_runs = (*board.in_flight.get(name, ()), *board.queue.by_job.get(name, ()))
+        open_runs = (*board.runs.in_flight.get(name, ()), *board.queue.by_job.get(name, ()))
         return max(outage.last, outage.noticed) > entry.said or not {outage.group, outage.last}.isdisjoint(open_runs)
 
     def _next_reminder(self, entry: Heard) -> TimeNs | None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from itertools import chain
 from typing import Final
 
 from dkronpy.core.model.alert_state import Receiver
@@ -18,7 +17,7 @@ from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Alarm, Notification, Subject, node_of_alarm
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.state.outbox import LastWords
-from dkronpy.features.alerts.state.silences import silencing
+from dkronpy.features.alerts.state.silences import SilenceIndex, silencing
 
 _FIRST_BATCH_DELAY_NS: Final = 10 * SECOND
 """How long a new leader lets the nodes connect before it judges which nodes are away."""
@@ -58,8 +57,7 @@ class Agenda:
         """The open jobs whose next failure needs another evaluation."""
         self.awaited: set[str] = set()
         """Jobs whose next success may end a silence."""
-        self._silences_by_job: dict[str, list[Silence]] = {}
-        """The silences by their only job, acknowledgements first. All other silences have the key ""."""
+        self._silence_index: SilenceIndex
         self._index_silences()
         self._evaluation_times: dict[str, TimeNs] = {}
         """The time of each job's next evaluation. The key "" stands for alarms and silences."""
@@ -168,9 +166,7 @@ class Agenda:
 
     def _index_silences(self) -> None:
         self.awaited = {silence.job for silence in self.silences.values() if silence.until_success}
-        self._silences_by_job.clear()
-        for silence in sorted(self.silences.values(), key=lambda silence: not silence.taken):
-            self._silences_by_job.setdefault(silence.job, []).append(silence)
+        self._silence_index = SilenceIndex(self.silences)
 
     def silence_of(self, subject: Subject, channel: str, now: TimeNs) -> Silence | None:
         """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
@@ -180,8 +176,7 @@ class Agenda:
         else:
             node = node_of_alarm(subject.name)
             job, nodes = "", (node,) if node else ()
-        candidates = chain(self._silences_by_job.get(subject.name, ()), self._silences_by_job.get("", ()))
-        return silencing(candidates, job, nodes, channel, now)
+        return silencing(self._silence_index.candidates(subject.name).values(), job, nodes, channel, now)
 
     def holds_back(self, notification: Notification, now: TimeNs) -> bool:
         """Return whether all of a waiting notification is about failures that have been silenced since."""

@@ -29,8 +29,9 @@ from dkronpy.features.alerts.model.channel_secrets import (
 from dkronpy.storage.catalog.cascade import cascade
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.writers.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedRecords, Unusable
-from dkronpy.storage.catalog.writing import HasDependents, first_names
+from dkronpy.storage.catalog.writing import HasDependents
 from dkronpy.storage.store.contract import Guard, Operation
+from dkronpy.util.plain_text import join_names
 
 NOT_OPENED: Final = f"is encrypted with a key that this server does not have: enter it again, {OLD_KEY}"
 _decode = msgspec.json.Decoder(Secrets).decode
@@ -174,10 +175,10 @@ class Channels(SealedRecords[ChannelRecord]):
             if jobs:
                 is_recipient = any(name in (job.notify.to or ()) for job in jobs.values())
                 field = "notify.to" if is_recipient else "notify.escalate.to"
-                raise HasDependents(field, f"jobs name channel {name!r}: {first_names(sorted(jobs))}")
+                raise HasDependents(field, f"jobs name channel {name!r}: {join_names(sorted(jobs))}")
             channels = self._mirror.table(CHANNELS).items()
             if users := sorted(user for user, stored in channels if name in _escalation_targets(stored.value.channel)):
-                raise HasDependents("escalate.to", f"channels escalate to channel {name!r}: {first_names(users)}")
+                raise HasDependents("escalate.to", f"channels escalate to channel {name!r}: {join_names(users)}")
 
         async def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
             lineage = await self._lineage()

@@ -16,7 +16,7 @@ from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS
 from dkronpy.features.alerts.messages.message import sentence
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.feature import Host
-from dkronpy.util.plain_text import one_line
+from dkronpy.util.plain_text import join_names, one_line
 
 LASTING: Final = 300.0
 """Most faults become alarms after this time, which is long enough for a node to restart."""
@@ -160,7 +160,7 @@ def _channel_fault(channel: str, errors: Mapping[str, str]) -> Fault:
 def _owner_mail_fault(errors: Mapping[str, str]) -> Fault:
     """Return the fault that mails to job owners fail, given the errors by address. The title names no address, because
     users who may not see those jobs can read it."""
-    addresses = some([one_line(address, 100) for address in errors])
+    addresses = join_names([one_line(address, 100) for address in errors], NAMED)
     return Fault(
         "Messages to owners of jobs fail.",
         f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_CHANNEL_FAILURE_NOTE} "
@@ -171,7 +171,9 @@ def _owner_mail_fault(errors: Mapping[str, str]) -> Fault:
 
 def overdue_fires(leader: str, fires: Mapping[str, TimeNs]) -> Fault:
     """Return the fault that the leader ignores scheduled runs. `fires` has the time at which each job was due."""
-    listed = some([f"{name} ({timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
+    listed = join_names(
+        [f"{name} ({timestamp(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])], NAMED
+    )
     return Fault(
         f"{leader} leads, but does not start all jobs.",
         f"These were due more than two minutes ago: {listed}. "
@@ -183,7 +185,7 @@ def multiplied_jobs(names: Sequence[str]) -> Fault:
     """Return the fault that these jobs, which were made for a single node, run on several."""
     return Fault(
         "Jobs without tags now run more than once.",
-        f"The cluster has grown from one node, and every node runs them: {some(names, NAMED_DOUBLED)}. "
+        f"The cluster has grown from one node, and every node runs them: {join_names(names, NAMED_DOUBLED)}. "
         'To run each on one server, enter "dkron cluster untagged one". '
         'To keep them on every node, enter "dkron cluster untagged all".',
         live=True,
@@ -207,12 +209,6 @@ def no_leader(*reasons: str) -> Fault:
         f"{sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
         "reached from the servers.",
     )
-
-
-def some(names: Sequence[str], most: int = NAMED) -> str:
-    """Return the first names, and how many more there are."""
-    more = f" and {len(names) - most} more" if len(names) > most else ""
-    return ", ".join(names[:most]) + more
 
 
 def timestamp(ns: TimeNs) -> str:

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.faults import Fault, Faults, HealthChecks, NodeCheck, RaisedBy
 from dkronpy.features.alerts.watchdog import cluster_faults
-from dkronpy.features.alerts.watchdog.cluster_faults import sentences, some
+from dkronpy.features.alerts.watchdog.cluster_faults import sentences
+from dkronpy.util.plain_text import join_names
 
 STARTS: Final = NodeCheck(
     name="starts",
@@ -78,7 +79,7 @@ def node_faults(
         sharing = [node for node in counted if f"{kind}/{node}" not in raised]
         if sharing and (len(counted) > check.few or kind in raised):
             example = f"On {sharing[0]}: {by_node[sharing[0]].details}"
-            details = f"This concerns {some(sharing, _MAX_LISTED_NODES)}. {example}"
+            details = f"This concerns {join_names(sharing, _MAX_LISTED_NODES)}. {example}"
             delay = min(by_node[node].patience for node in sharing)
             faults[kind] = Fault(f"{check.several}.", details, delay, live=True)
             by_node |= {node: replace(by_node[node], patience=math.inf) for node in sharing}

@@ -21,10 +21,10 @@ from dkronpy.features.migration.model.move import Errand, Move, Observation, Que
 from dkronpy.features.migration.store.comparisons import Comparisons
 from dkronpy.features.migration.store.moves import move_of, moving_jobs
 from dkronpy.storage.catalog.mirror import Change, Mirror
-from dkronpy.storage.catalog.writing import first_names
 from dkronpy.storage.history.contract import HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailure
+from dkronpy.util.plain_text import join_names
 
 log = logging.getLogger(__name__)
 
@@ -117,7 +117,7 @@ class Observer:
             log.exception("comparing jobs with their old schedulers has failed, trying again")
             return "the comparison has failed: see the leader's log"
         self._failures.succeeded()
-        return f"these nodes have not answered yet: {first_names(late)}" if late else ""
+        return f"these nodes have not answered yet: {join_names(late)}" if late else ""
 
     async def _jobs_by_node(self) -> dict[str, list[Subject]]:
         """Return the jobs to ask each node about. Record a problem for each job that has no node to ask."""

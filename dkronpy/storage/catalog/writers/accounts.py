@@ -18,8 +18,9 @@ from dkronpy.core.values.units import DAY, MINUTE, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Change, Mirror
-from dkronpy.storage.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, first_names, guard
+from dkronpy.storage.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, guard
 from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, Store
+from dkronpy.util.plain_text import join_names
 
 # ---- Notes when records were last used, and from where, without a write for each use.
 
@@ -90,7 +91,7 @@ class Roles(NamedRecords[Role]):
 
         def check(_: Role | None) -> None:
             if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has(name)):
-                raise HasDependents("tokens", f"tokens have role {name!r}: {first_names(users)}; revoke them first")
+                raise HasDependents("tokens", f"tokens have role {name!r}: {join_names(users)}; revoke them first")
 
         return await self._delete(name, check, by=by)
 

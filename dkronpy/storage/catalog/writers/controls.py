@@ -16,8 +16,9 @@ from dkronpy.core.values.differences import FieldValues, concealed
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import RecordKind
-from dkronpy.storage.catalog.writing import MOST_NAMED, HasDependents, NamedRecords, Owned, Writer, is_owned
+from dkronpy.storage.catalog.writing import HasDependents, NamedRecords, Owned, Writer, is_owned
 from dkronpy.storage.store.contract import Put
+from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 # ---- The pause, the settings, and which nodes are drained.
 
@@ -108,7 +109,7 @@ class Calendars(NamedRecords[CalendarRecord]):
         def make(old: CalendarRecord | None) -> CalendarRecord | None:
             users = sorted(user for user, job in self._mirror.jobs.items() if name in job.value.calendars)
             if calendar is None and users:
-                raise HasDependents("calendars", f"calendar {name!r} is used by {', '.join(users[:MOST_NAMED])}")
+                raise HasDependents("calendars", f"calendar {name!r} is used by {', '.join(users[:MAX_LISTED_NAMES])}")
             if (None if old is None else self._content(old)) == calendar:
                 return old
             return _add_revision(() if old is None else old.revisions, calendar, self._now(), by)

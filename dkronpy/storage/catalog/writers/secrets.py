@@ -22,8 +22,9 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.kinds import RecordKind
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords, WriteHooks
+from dkronpy.storage.catalog.writing import EditConflict, HasDependents, NamedRecords, WriteHooks
 from dkronpy.storage.store.contract import Store
+from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 # ---- Encryption, with keys that only the servers have.
 
@@ -240,7 +241,7 @@ class JobSecrets(SealedRecords[SecretRecord]):
 
         def check(_: SecretRecord | None) -> None:
             if users := self.users().get(name):
-                shown = list(filter(sees, users))[:MOST_NAMED]
+                shown = list(filter(sees, users))[:MAX_LISTED_NAMES]
                 others = ["others"] if len(shown) < len(users) else []
                 raise HasDependents("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
 

@@ -25,7 +25,7 @@ from dkronpy.features.dsari.sources import Sources
 from dkronpy.storage.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode, api_node
-from tests.support.migration.messages import has_facts, have_facts
+from tests.support.mentions import Mentions, each_mentions
 from tests.support.storage.memory_store import MemoryStore
 from tests.support.waiting import eventually
 
@@ -135,7 +135,7 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
         assert (document["disabled"], document["source"], document["removed_from"]) == (True, "", str(path))
         async with api.get("/v1/jobs/report/explain") as response:
             told = await response.json()
-        assert has_facts(told["explanation"], f"disabled … removed … {path}")
+        assert told["explanation"] == Mentions(f"disabled … removed … {path}")
         assert told["definition_by"] == f"directory {path} on n1"
 
         write(path, TWO)
@@ -144,7 +144,7 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
         assert back == msgspec.structs.replace(before, since=back.since)
         await eventually(lambda: node.mirror.concurrency_groups["db"].value.source == str(path))
     said = [(record.job, record.getMessage()) for record in caplog.records if hasattr(record, "job")]
-    assert have_facts(said, "'report' … disabled … history", "'report' … enabled")
+    assert each_mentions(said, "'report' … disabled … history", "'report' … enabled")
 
 
 async def test_a_briefly_missing_job_stays_enabled(
@@ -307,7 +307,7 @@ async def test_parents_are_created_first_and_deleted_last(node: ApiNode, tmp_pat
         write(path, {"jobs": {"b": jobs["b"]}})
         await eventually(lambda: held(node) == {"b": "b"})
         await eventually(lambda: one.report.problems)
-        assert have_facts(one.report.problems, f"job b … parent c … disabled … {path}")
+        assert each_mentions(one.report.problems, f"job b … parent c … disabled … {path}")
     async with running(directory(node, path, delete=True)):
         write(path, {"jobs": {}})
         await eventually(lambda: not node.mirror.jobs)

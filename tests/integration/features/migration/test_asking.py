@@ -44,7 +44,7 @@ from dkronpy.features.migration.model.move import (
     Switched,
 )
 from tests.support.forked import ROOT
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 from tests.support.waiting import eventually
 
 SCRIPTED = "tests.support.migration.scripted_scheduler"
@@ -111,7 +111,7 @@ async def test_a_crash_of_a_driver_only_affects_its_jobs(pair: Pair, caplog: pyt
     subjects = subject("a"), subject("b", "crash", OldScheduler.SYSTEMD), subject("c", 2, OldScheduler.KUBERNETES)
     a, b, c, d = (await pair.ask(Errand.OBSERVE, *subjects, subject("d", 0))).observations
     assert (a.node, [(run.started, run.node) for run in a.runs]) == ("n1", [(101, "n1")])
-    assert has_facts(b.problem, "systemd … RuntimeError('a bug') … n1")
+    assert b.problem == Mentions("systemd … RuntimeError('a bug') … n1")
     assert (c.node, len(c.runs)) == ("", 2)
     assert (d.job, d.problem) == ("d", "")
     assert "Traceback" in caplog.text
@@ -151,7 +151,7 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
         assert not resuming.exists()
         pair.node.detach(pair.node.session)
     why = observation.result().observations[0].problem
-    assert has_facts(why, "connection … n1 … ended")
+    assert why == Mentions("connection … n1 … ended")
     assert stop.result().switched[0].waiting == resumption.result().switched[0].waiting == why
     await eventually(lambda: has_ended(observing) and has_ended(stopping))
     assert not resuming.exists()
@@ -160,13 +160,13 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
 async def test_nothing_changes_without_a_start_lease(pair: Pair) -> None:
     pair.clock = 10**12
     (result,) = (await pair.ask(Errand.STOP, subject("a"))).switched
-    assert has_facts(result.waiting, "n1 … leader … not confirmed")
+    assert result.waiting == Mentions("n1 … leader … not confirmed")
 
 
 async def test_the_time_limit(pair: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answering, "ANSWERING", 0.1)
     (result,) = (await pair.ask(Errand.STOP, subject("a", "hang", place=tmp_path / "pid"))).switched
-    assert has_facts(result.waiting, "n1 … 0.1 s")
+    assert result.waiting == Mentions("n1 … 0.1 s")
 
 
 async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
@@ -184,7 +184,7 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:
     pair.limits = Limits(executors=("http",))
     why = (await pair.ask(Errand.OBSERVE, subject("a"), node="")).observations[0].problem
-    assert has_facts(why, "n1 … allow-executors … shell … dkron compare --log … dkron take --by-hand")
+    assert why == Mentions("n1 … allow-executors … shell … dkron compare --log … dkron take --by-hand")
     for errand in (Errand.CHECK_STOP, Errand.CHECK_RESUME):
         assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", refused=why),))
     for errand in (Errand.STOP, Errand.RESUME):
@@ -195,7 +195,7 @@ def test_which_limits_forbid_questions() -> None:
     own = pwd.getpwuid(os.geteuid()).pw_name
     for limits in (Limits(), Limits(users=()), Limits(users=(own,), executors=("shell",))):
         assert refused_questions(limits) == ""
-    assert has_facts(refused_questions(Limits(users=("backup",))), f"allow-su … {own}")
+    assert refused_questions(Limits(users=("backup",))) == Mentions(f"allow-su … {own}")
     for commands in ([], ["true"], ["* *"]):
         assert refused_questions(Limits(commands=tuple(commands))).startswith("allow-commands")
 
@@ -209,10 +209,10 @@ async def test_nodes_that_are_away_or_too_old_get_no_message() -> None:
     (check,) = (await ask(Question(Errand.CHECK_STOP, (subject("a"),), "old"))).switched
     (stop,) = (await ask(Question(Errand.STOP, (subject("a"),), "old"))).switched
     assert check.refused == stop.waiting
-    assert has_facts(check.refused, "node old … upgrade")
+    assert check.refused == Mentions("node old … upgrade")
     (away,) = (await ask(Question(Errand.OBSERVE, (subject("a"),), "n2"))).observations
     assert away.node == "n2"
-    assert has_facts(away.problem, "n2 … not connected")
+    assert away.problem == Mentions("n2 … not connected")
     assert sent == []
 
 

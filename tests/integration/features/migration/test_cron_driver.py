@@ -18,8 +18,8 @@ from dkronpy.features.migration.sources.cron import writing
 from dkronpy.features.migration.sources.cron.driver import CronDriver
 from dkronpy.features.migration.sources.cron.files import own_name
 from dkronpy.features.migration.sources.cron.writing import CrontabFile
+from tests.support.mentions import Mentions
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
-from tests.support.migration.messages import has_facts
 from tests.support.waiting import until
 
 EACH = "* * * * * root backup\n"
@@ -91,7 +91,7 @@ def test_each_of_equal_lines_belongs_to_one_job(machine: CronMachine) -> None:
     machine.app.write_text("# moved\n" + EACH * 2)
     assert all(each.cut for each in machine.driver.switch([first, second], active=False))
     third = replace(first, job=replace(first.job, name="third"))
-    assert has_facts(stop(machine, [third]).refused, "line 2 … another job … backup")
+    assert stop(machine, [third]).refused == Mentions("line 2 … another job … backup")
     resume(machine, [first], "12:00:10")
     assert machine.app.read_text() == f"# moved\n{EACH}{MARK.replace('backup', 'backup-2')}{EACH}"
 

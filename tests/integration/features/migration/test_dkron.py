@@ -17,7 +17,7 @@ from dkronpy.features.migration.model.move import Counterpart, Observation, OldR
 from dkronpy.features.migration.sources.dkron import switch
 from dkronpy.features.migration.sources.dkron.driver import DRIVER
 from dkronpy.features.migration.sources.dkron.importer import mapped
-from tests.support.migration.messages import has_facts, have_facts
+from tests.support.mentions import Mentions, each_mentions
 from tests.support.migration.old_dkron import START, OldDkron
 from tests.support.outside.fake_api import Answer, problem, serving
 
@@ -164,7 +164,7 @@ def test_a_stop_waits_for_a_run_that_must_not_overlap(old: OldDkron) -> None:
     old.add("a", 10, concurrency="forbid")
     old.sleep(11)
     waiting = subject(old)
-    assert has_facts(ask(waiting, active=False).waiting, "of a … in flight")
+    assert ask(waiting, active=False).waiting == Mentions("of a … in flight")
     assert cut_of(old, waiting, active=False) == START + 40 * SECOND  # the fires until then are skipped anyway
 
 
@@ -175,9 +175,9 @@ def test_a_stop_waits_for_a_dependent_that_must_not_overlap(old: OldDkron) -> No
     old.sleep(20)
     old.started["b"].append(old.now)
     waiting = subject(old)
-    assert has_facts(ask(waiting, active=False).waiting, "of b … in flight")
+    assert ask(waiting, active=False).waiting == Mentions("of b … in flight")
     old.sleep(10)
-    assert have_facts([result.waiting for result in DRIVER.check([waiting], active=False)], "of b … in flight")
+    assert each_mentions([result.waiting for result in DRIVER.check([waiting], active=False)], "of b … in flight")
     assert cut_of(old, waiting, active=False) == waiting.since
 
 

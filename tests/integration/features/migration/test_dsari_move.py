@@ -22,8 +22,8 @@ import pytest
 from dkronpy.client import Client
 from dkronpy.core.values.times import parse_rfc3339
 from tests.integration.cli.conftest import Dkron
+from tests.support.mentions import Mentions
 from tests.support.migration.dsari_data import DsariHome
-from tests.support.migration.messages import has_facts
 from tests.support.processes import HOST, Agent
 
 FEW_JOBS = ("db.backup", "retired job")
@@ -200,7 +200,7 @@ def test_nothing_is_lost_silently(limited: Dkron, home: DsariHome) -> None:
     limited("import", "dsari", str(home.etc))
     assert "unchanged" in limited(*move, "--dry-run", code=1)
     said = limited(*move, code=1)
-    assert has_facts(said, "db-backup: … newest 100 … deletes 139")
+    assert said == Mentions("db-backup: … newest 100 … deletes 139")
     assert "--replace" in said
     assert limited.json("execution", "list", "--job", "db-backup", "--node", "dsari") == []
     limited(*move, "--replace")

@@ -7,7 +7,7 @@ import pytest
 from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, State
 from dkronpy.core.model.runs.explanation import why
 from dkronpy.core.planner.missing_nodes import Blocker
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 @pytest.mark.parametrize(
@@ -28,10 +28,10 @@ def test_obstacles_in_words(
     state: State, reason: Reason, obstacle: Obstacle, error: str, words: str, without_obstacle: str
 ) -> None:
     record = Blocker(reason, obstacle).record(Execution("job", 9), state)
-    assert_facts(record.error, error)
-    assert_facts(why(record, "#{}".format), words)
-    assert_facts(
-        why(Execution("job", 9, state=state, reason=reason, error=record.error), "#{}".format), without_obstacle
+    assert str(record.error) == Mentions(error)
+    assert str(why(record, "#{}".format)) == Mentions(words)
+    assert str(why(Execution("job", 9, state=state, reason=reason, error=record.error), "#{}".format)) == Mentions(
+        without_obstacle
     )
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.parameter import Parameter, ParameterType, given, text_of, with_defaults
 from dkronpy.core.values.fields import SpecError
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 JOB = {"name": "a", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
 PARAMETERS = (
@@ -128,7 +128,7 @@ def test_rejects_invalid_values_of_a_trigger(values: Any, env: dict[str, str], e
         given(PARAMETERS, values, env)
     assert [field for field, _ in caught.value.errors] == list(errors)
     for field, message in caught.value.errors:
-        assert_facts(message, errors[field])
+        assert str(message) == Mentions(errors[field])
 
 
 JSON = st.recursive(

@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.core.model.retention import MOST_RUNS, NO_LIMIT, Kept, limits
 from dkronpy.core.values.fields import SpecError, validated
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 FIELDS = ("count", "age", "size", "failed_count", "failed_age", "output")
 
@@ -24,7 +24,7 @@ def test_rejects_a_limit_of_0_and_suggests_none(field: str, zero: object) -> Non
     with pytest.raises(SpecError) as caught:
         read({field: zero})
     assert [name for name, _ in caught.value.errors] == [field]
-    assert_facts(caught.value, f"{zero!r} … write none")
+    assert str(caught.value) == Mentions(f"{zero!r} … write none")
 
 
 def test_none_overrides_the_servers_settings_and_is_shown_as_none() -> None:

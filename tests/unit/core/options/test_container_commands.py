@@ -11,7 +11,7 @@ from dkronpy.executors import Context, found
 from dkronpy.executors.docker.options import container
 from dkronpy.executors.ecs.task import run_request
 from dkronpy.executors.kubernetes.following import from_image
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 found.installed()
 LEAST = {"docker": {"image": "alpine"}, "kubernetes": {"image": "alpine"}, "ecs": {"taskdefName": "report"}}
@@ -56,7 +56,7 @@ def test_warns_of_what_needs_a_shell(executor, command, syntax):
     warnings = warnings_of(job(executor, command))
     assert [field for field, _ in warnings] == [f"executor_config.{COMMAND[executor]}"] * bool(syntax)
     for _, message in warnings:
-        assert_facts(message, f"contains {syntax}, which … executor_config.shell")
+        assert str(message) == Mentions(f"contains {syntax}, which … executor_config.shell")
 
 
 @pytest.mark.parametrize("executor", LEAST)

@@ -13,7 +13,7 @@ from dkronpy.core.options.executors import check, parse
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ConfigError
 from dkronpy.core.options.shell import ShellConfig
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 @pytest.fixture(autouse=True)
@@ -206,7 +206,7 @@ def test_invalid_configurations_are_rejected(executor: str, config: dict[str, st
         base = {}
     problems = check(executor, base | config)
     assert [problem[0] for problem in problems] == [field]
-    assert_facts(problems[0][1], words)
+    assert str(problems[0][1]) == Mentions(words)
     with pytest.raises(ConfigError, match=field):
         parse(executor, base | config)
 
@@ -214,7 +214,7 @@ def test_invalid_configurations_are_rejected(executor: str, config: dict[str, st
 def test_an_unknown_executor_is_rejected():
     ((field, message),) = check("dokcer", {})
     assert field == "executor"
-    assert_facts(message, "'dokcer' … http, shell, external … install")
+    assert str(message) == Mentions("'dokcer' … http, shell, external … install")
 
 
 def test_all_problems_are_reported_at_once():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.core.options.processors import Elasticsearch, Email, Files, Fluent, Log, Slack, Syslog, check, read
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_an_unknown_option_is_a_problem_but_the_processor_works() -> None:
     processor, problems = read("files", {"log-dir": "/srv", "forward": "true"})
     assert processor == Files(True, "/var/log/dkron")
     assert [field for field, _ in problems] == ["processors.files.log-dir"]
-    assert_facts(problems[0][1], "unknown … forward, log_dir")
+    assert str(problems[0][1]) == Mentions("unknown … forward, log_dir")
 
 
 def test_reports_the_problems_of_all_processors() -> None:

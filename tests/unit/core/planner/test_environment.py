@@ -11,7 +11,7 @@ from dkronpy.core.planner.counters import counted, uncounted
 from dkronpy.core.planner.placement.targeting import automatic
 from dkronpy.core.planner.results import MAX_RETURNED, finished
 from dkronpy.core.planner.run import Run
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 SECOND = 1_000_000_000
 
@@ -119,5 +119,5 @@ def test_returned_data_is_limited_per_run(kept: int):
     *first, last = run.executions.values()
     assert all((e.return_data, e.error) == (data, "note") for e in first)
     assert last.return_data == ""
-    assert_facts(last.error, "note; … data … not kept")
+    assert str(last.error) == Mentions("note; … data … not kept")
     assert run.returned == len(data) * kept <= MAX_RETURNED

@@ -11,7 +11,7 @@ from dkronpy.core.model.runs.figures import Figures
 from dkronpy.core.planner.counters import counted, uncounted, usual_duration
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.routing.outages import oddity
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 def ran(seconds: int, state: State = State.SUCCESS) -> Execution:
@@ -50,7 +50,7 @@ def test_the_average_of_an_earlier_release_counts_until_there_are_new_runs():
 def test_a_run_is_unusual_if_it_takes_less_than_a_tenth_of_the_usual_time():
     job = Job("job", notify=Notify(on=(Event.UNUSUAL,)))
     state = after(*[ran(100)] * 5)
-    assert_facts(oddity(job, state, ran(9)), " 9s … 1m40s")
+    assert str(oddity(job, state, ran(9))) == Mentions(" 9s … 1m40s")
     assert oddity(job, state, ran(10)) == ""
     assert oddity(job, state, ran(-9)) == "", "the node's clock was set back"
     assert oddity(job, after(*[ran(9)] * 5), ran(0)) == "", "short runs differ by chance"

@@ -14,7 +14,7 @@ from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.calendar_events import MAX_RECURRING, parse_events
 from dkronpy.core.schedule.ical_text import shortened
 from dkronpy.core.schedule.zones import zone
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 from tests.unit.core.schedule.test_oracles import ZONES
 
 NS = 1_000_000_000
@@ -283,7 +283,7 @@ def test_invalid(text: str, fix: str) -> None:
     with pytest.raises(ScheduleError) as refusal:
         parse_events(text, BERLIN)
     assert refusal.value.field == "icalendar"
-    assert_facts(refusal.value, fix)
+    assert str(refusal.value) == Mentions(fix)
 
 
 RULES = ("DAILY", "DAILY;INTERVAL=3;COUNT=7", "WEEKLY;BYDAY=MO,TH", "MONTHLY;BYDAY=-1FR", "MONTHLY;BYMONTHDAY=1,-1")

@@ -12,7 +12,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse
 from dkronpy.core.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
 from dkronpy.core.schedule.hashing import resolve
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 def values(text, field):
@@ -153,7 +153,7 @@ def test_invalid(field, text, place, mend):
     with pytest.raises(ScheduleError) as refusal:
         expand(text, field)
     assert place in str(refusal.value)
-    assert_facts(refusal.value, mend)
+    assert str(refusal.value) == Mentions(mend)
 
 
 @given(st.sampled_from(FIELDS), st.integers(0, 59), st.integers(0, 59), st.integers(1, 9), st.booleans())

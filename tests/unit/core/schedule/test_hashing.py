@@ -15,7 +15,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse, upcoming
 from dkronpy.core.schedule.cron import FIELDS, expand
 from dkronpy.core.schedule.hashing import crc, draw, earlier_weekday, resolve
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 NS: Final = 1_000_000_000
 AFTER: Final = 1_795_219_200 * NS
@@ -55,7 +55,7 @@ def test_the_weekday_depends_on_dsaris_croniter(job, then, now):
     for schedule, fix in (("@weekly", "H H * * {}"), ("5 1 * * H 30", "5 1 * * {} 30")):
         note = earlier_weekday(schedule, job)
         if then:
-            assert_facts(note, f"3.0.4 … {then} … {now} … {fix.format(then[:3].upper())}")
+            assert str(note) == Mentions(f"3.0.4 … {then} … {now} … {fix.format(then[:3].upper())}")
         else:
             assert not note
     assert not any(earlier_weekday(text, job) for text in ("H H * * 1", "H H * * H(1-5)", "@daily", "RRULE:FREQ=DAILY"))

@@ -8,7 +8,7 @@ import pytest
 
 from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import ScheduleError, parse
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_dsari_has_the_seconds_last():
 def test_the_error_says_what_else_to_do(text, also):
     with pytest.raises(ScheduleError) as error:
         parse(text)
-    assert_facts(error.value, also)
+    assert str(error.value) == Mentions(also)
 
 
 @pytest.mark.parametrize("text", ["every 2 months", "Mon *-*-1..7 18:00", "0 0 * * MONTAG", "hello", "* * * *"])

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
 from dkronpy.core.schedule.description import describe
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 NS = 1_000_000_000
 
@@ -173,7 +173,7 @@ def test_nothing_fires_beyond_64_bits():
 def test_invalid(text, mend):
     with pytest.raises(ScheduleError) as refusal:
         parse(text)
-    assert_facts(refusal.value, mend)
+    assert str(refusal.value) == Mentions(mend)
     assert refusal.value.field == "schedule"
 
 

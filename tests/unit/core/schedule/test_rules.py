@@ -18,7 +18,7 @@ from dkronpy.core.model.job import Hash
 from dkronpy.core.schedule import Schedule, ScheduleError, parse, upcoming
 from dkronpy.core.schedule.hashing import crc
 from dkronpy.core.schedule.recurrence import Rule
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 from tests.unit.core.schedule.test_oracles import RESTLESS, moments
 
 pytestmark = pytest.mark.timeout(600)  # dateutil is slow with many examples
@@ -255,7 +255,7 @@ def test_invalid(text, mend):
         return
     with pytest.raises(ScheduleError) as refusal:
         parse(text, "UTC", job="a")
-    assert_facts(refusal.value, mend)
+    assert str(refusal.value) == Mentions(mend)
 
 
 line = st.builds(

@@ -20,7 +20,7 @@ from dkronpy.features.dsari.config import parse
 from dkronpy.features.dsari.config_files import default_directory, read, signature
 from dkronpy.features.dsari.jobs import load
 from dkronpy.features.dsari.values import InvalidConfig
-from tests.support.migration.messages import has_facts, have_facts
+from tests.support.mentions import Mentions, each_mentions
 
 Files = dict[str, str | dict[str, Any]]
 
@@ -131,7 +131,7 @@ def test_which_files_are_read(tmp_path: Path):
     (tmp_path / "config.d/.#b.yaml").symlink_to("me@host.123")
     merged = read(tmp_path)
     assert merged.files == ("dsari.yml", "config.d/b.yaml")
-    assert have_facts(
+    assert each_mentions(
         parse(merged).warnings,
         "config.d/b.yml: … b.yaml",
         "config.d/c.YAML: … rename … c.yaml",
@@ -297,7 +297,7 @@ def test_seconds_and_durations(tmp_path: Path, written: str, seconds: float):
 def test_minutes_and_seconds_that_could_be_hours_give_a_warning(tmp_path: Path):
     config = "jobs: {a: {command: a, max_execution: 1:30}}"
     assert shell(jobs(tmp_path, config)["a"]).timeout == 90 * 10**9
-    assert have_facts(warnings(tmp_path, config), "dsari.yaml: jobs.a.max_execution: … 1:30 … 1m30s … 1h30m")
+    assert each_mentions(warnings(tmp_path, config), "dsari.yaml: jobs.a.max_execution: … 1:30 … 1m30s … 1h30m")
 
 
 def test_commands_that_need_a_shell_give_a_warning(tmp_path: Path):
@@ -388,7 +388,7 @@ def test_fields_that_only_dkronpy_has(tmp_path: Path):
 
 
 def test_variables_within_another_value_give_a_warning(tmp_path: Path):
-    assert have_facts(
+    assert each_mentions(
         warnings(tmp_path, "jobs: {a: {command: x, environment: A=1 B=2}}"),
         "dsari.yaml: jobs.a.environment: … 'B=2' … of A",
     )
@@ -405,7 +405,7 @@ def test_unknown_keys_give_a_warning(tmp_path: Path):
         jobs: {a: {command: a, max_executoin: 5, 7: x, concurrency_groups: [databse, disk]}}
         """,
     )
-    assert have_facts(
+    assert each_mentions(
         messages,
         "dsari.yaml: job: … unknown … jobs?",
         "dsari.yaml: data_dir: … no effect … --data-dir",
@@ -435,7 +435,7 @@ def test_unknown_fields_of_dkronpy_give_a_warning(tmp_path: Path):
           a: {command: a, env: {A: 1}, retries: 1, dkron: {tag: {role: web}, notify: {too: ops}}}
         """,
     )
-    assert have_facts(
+    assert each_mentions(
         messages,
         "dsari.yaml: dkron.disable: … unknown … disabled?",
         "dsari.yaml: dkron.executor_config.mem_limits: … unknown … mem_limit?",
@@ -484,7 +484,7 @@ def test_invalid_jobs_are_reported_with_their_place(tmp_path: Path, job: object,
     found = problems_of(tmp_path, {"config.d/bad.json": {"jobs": {"a": job, "good": {"command": "true"}}}})
     assert len(found) == 1
     assert found[0].startswith("config.d/bad.json: jobs.a")
-    assert has_facts(found[0], told)
+    assert found[0] == Mentions(told)
 
 
 @pytest.mark.parametrize(
@@ -532,14 +532,14 @@ def test_invalid_files_are_reported_with_their_place(tmp_path: Path, files: File
     found = problems_of(tmp_path, files)
     assert len(found) == len(told), found
     for problem, words in zip(found, told, strict=True):
-        assert has_facts(problem, words)
+        assert problem == Mentions(words)
 
 
 def test_files_that_are_not_regular(tmp_path: Path):
     os.mkfifo(tmp_path / "dsari.yaml")
     (tmp_path / "config.d").write_text("")
     found = problems_of(tmp_path, {})
-    assert have_facts(found, "dsari.yaml: … regular file", "config.d: … Not a directory")
+    assert each_mentions(found, "dsari.yaml: … regular file", "config.d: … Not a directory")
 
 
 values = st.recursive(

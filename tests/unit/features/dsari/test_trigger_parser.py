@@ -15,7 +15,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.dsari.trigger_parser import TriggerFile, parse
-from tests.support.migration.messages import has_facts, have_facts
+from tests.support.mentions import Mentions, each_mentions
 
 WRITTEN = 1_795_000_000 * SECOND
 """2026-11-18T11:06:40Z"""
@@ -132,7 +132,7 @@ def test_times(given_time: Any, expected: str) -> None:
 def test_times_with_several_meanings_or_none(text: str, message: str) -> None:
     with pytest.raises(SpecError) as caught:
         read({"schedule_time": text})
-    assert has_facts(str(caught.value), message)
+    assert str(caught.value) == Mentions(message)
 
 
 def test_times_of_yaml_and_zones() -> None:
@@ -165,13 +165,13 @@ def test_names_of_the_api() -> None:
 
 def test_variables_in_one_value_are_reported() -> None:
     _, _, (warning,) = read({"environment": "VERSION=2;STAGE=live"})
-    assert has_facts(warning, "environment: … 'STAGE=live' … VERSION")
+    assert warning == Mentions("environment: … 'STAGE=live' … VERSION")
 
 
 def test_misspelt_fields_are_kept_and_reported() -> None:
     _, data, warnings = read({"enviroment": {"VERSION": "2"}, "commit": "f00", "Type": "x"})
     assert json.loads(data) == {"enviroment": {"VERSION": "2"}, "commit": "f00", "Type": "x"}
-    assert have_facts(warnings, "enviroment … environment", "Type … type")
+    assert each_mentions(warnings, "enviroment … environment", "Type … type")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dkronpy.util.files.documents import Number, parse, parse_one, read_documents
 from dkronpy.util.files.text import FormatError
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 BOMB = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n" + "".join(
     f"a{i}: &a{i} [{', '.join([f'*a{i - 1}'] * 9)}]\n" for i in range(1, 9)
@@ -130,7 +130,7 @@ def test_anchors_and_merges():
 def test_errors_have_the_place_and_the_fix(text: str, suffix: str, message: str):
     with pytest.raises(FormatError) as caught:
         parse_one(text, suffix)
-    assert_facts(caught.value, message)
+    assert str(caught.value) == Mentions(message)
 
 
 @pytest.mark.parametrize("suffix", [".yml", ".json", ".toml"])
@@ -167,4 +167,4 @@ def test_documents_and_lists_are_split() -> None:
 def test_errors_name_the_file(text: str, source: str, message: str) -> None:
     with pytest.raises(ValueError, match="jobs") as caught:
         read_documents(text, source)
-    assert_facts(caught.value, message)
+    assert str(caught.value) == Mentions(message)

@@ -7,7 +7,7 @@ import io
 import pytest
 
 from dkronpy.util.files.text import FormatError, decoded, read_bytes
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 TEXT = "jobs:\n  größe: {}\n"
 
@@ -33,7 +33,7 @@ def test_big_endian():
 def test_other_files_are_rejected_with_the_line(data: bytes, message: str):
     with pytest.raises(FormatError) as caught:
         decoded(data)
-    assert_facts(caught.value, message)
+    assert str(caught.value) == Mentions(message)
 
 
 def test_large_files_are_rejected_before_they_are_read():

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.util.tls.outgoing import TlsFiles, UnusableFile, renewed_context
 from tests.support.certificates import Authority, make_certificates
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 from tests.support.processes import HOST
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def test_says_once_that_renewed_files_cannot_be_used(tmp_path: Path, caplog: pyt
         (tmp_path / "client.pem").write_bytes(unusable)
         assert shake_hands(context, tmp_path) == "client"
     [warning] = caplog.messages
-    assert_facts(warning, f"Consul … {tmp_path}/ca.pem")
+    assert str(warning) == Mentions(f"Consul … {tmp_path}/ca.pem")
     (tmp_path / "renewed.key").replace(tmp_path / "client.key")
     assert shake_hands(context, tmp_path) == "renewed"
     (tmp_path / "client.pem").write_bytes(right)

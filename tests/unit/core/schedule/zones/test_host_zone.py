@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zone_names import host_zone, known_zone
-from tests.support.facts import assert_facts
+from tests.support.mentions import Mentions
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"
 
@@ -145,7 +145,7 @@ def test_rules_of_posix(host, rule, name):
 def test_a_zone_without_a_name_is_an_error(host, files, cure):
     with pytest.raises(ScheduleError) as error:
         host(**files)
-    assert_facts(error.value, cure)
+    assert str(error.value) == Mentions(cure)
     assert error.value.field == "timezone"
 
 

@@ -11,8 +11,8 @@ from dkronpy.features.migration.compare.terms import OwnFire
 from dkronpy.features.migration.compare.words import REMARKS, sentence
 from dkronpy.features.migration.model.comparison import Mismatch, MismatchCause, MismatchKind, Remark
 from dkronpy.features.migration.model.move import OldRun
+from tests.support.mentions import Mentions
 from tests.support.migration.comparing import DAY, HOUR, MINUTE, START, two_sides
-from tests.support.migration.messages import has_facts
 
 WEEK = 7 * DAY
 
@@ -27,7 +27,7 @@ def test_a_daily_job_in_another_time_zone(reported: str, start: int) -> None:
     assert sides.counts()["earlier"] == 3
     assert "only_here" not in sides.counts()
     zone = reported or "that of the old scheduler"
-    assert has_facts(sides.assess().summary, f"Earlier … 1h … timezone … {zone}")
+    assert sides.assess().summary == Mentions(f"Earlier … 1h … timezone … {zone}")
 
 
 def test_a_time_zone_moves_the_ends_of_a_working_day() -> None:

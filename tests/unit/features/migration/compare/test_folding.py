@@ -19,8 +19,8 @@ from dkronpy.features.migration.model.comparison import Remark
 from dkronpy.features.migration.model.move import OldRun
 from dkronpy.storage.history.rules import merged
 from dkronpy.storage.store.contract import MAX_BYTES
+from tests.support.mentions import Mentions
 from tests.support.migration.comparing import DAY, HOUR, MINUTE, START, TwoSides, two_sides
-from tests.support.migration.messages import has_facts
 
 # ---- Time.
 
@@ -75,7 +75,7 @@ def test_time_without_records_is_neither_agreement_nor_difference() -> None:
     sides.see(fires, DAY // 2)
     sides.see([], DAY, problem="the log can't be read")
     assert sides.assess().status == "unwatched"
-    assert has_facts(sides.assess().summary, "on a … the log can't be read")
+    assert sides.assess().summary == Mentions("on a … the log can't be read")
     sides.own = {at: OwnFire(at, recorded=False) for at in fires[50:54]}
     sides.see(fires, 2 * DAY + DAY // 2, after=2 * DAY)
     assert (sides.assess().summary, sides.counts()) == ("Has agreed for 20h of 1d.", {"both": 20})
@@ -85,7 +85,7 @@ def test_green_needs_a_fire_on_both_sides() -> None:
     sides = two_sides("0 0 1 * *")
     sides.see([], 20 * DAY)
     assert sides.assess().status == "waiting"
-    assert has_facts(sides.assess().summary, "No fire … yet")
+    assert sides.assess().summary == Mentions("No fire … yet")
     sides.see(sides.fires(30 * DAY), 30 * DAY, after=20 * DAY)
     assert sides.assess().status == "green"
 
@@ -103,7 +103,7 @@ def test_a_mended_job_becomes_green_that_much_later() -> None:
     sides.see(runs, 2 * DAY + 30 * MINUTE, after=DAY)
     assert sides.assess().status == "green"
     sides.edit(2 * DAY + 31 * MINUTE, timezone="Asia/Kolkata")
-    assert has_facts(sides.assess().summary, "No fire … edited")
+    assert sides.assess().summary == Mentions("No fire … edited")
 
 
 def test_a_quiet_job_is_seldom_stored() -> None:
@@ -162,7 +162,7 @@ def test_a_file_of_a_machine_too_many() -> None:
     sides = two_sides("0 * * * *")
     for machine in ("a", "legacy"):
         sides.see(sides.fires(DAY), DAY, node=machine, copied=True)
-    assert has_facts(sides.assess().summary, "Only there … (legacy) … missing here")
+    assert sides.assess().summary == Mentions("Only there … (legacy) … missing here")
 
 
 # ---- Switches.
@@ -189,7 +189,7 @@ def test_a_fire_that_runs_twice_or_nowhere_is_loud() -> None:
     sides.switch(2 * HOUR)
     sides.own = {fires[4]: OwnFire(fires[4], reason="no_target")}
     sides.see([fires[3]], 6 * HOUR + MINUTE, after=2 * HOUR)
-    assert has_facts(sides.assess().summary, "TWICE … still runs")
+    assert sides.assess().summary == Mentions("TWICE … still runs")
     assert sides.counts() == {"both": 2, "once": 2, "twice": 1, "missed": 1}
     sides.switch(6 * HOUR + MINUTE)
     sides.see([], 7 * HOUR + MINUTE, after=6 * HOUR)

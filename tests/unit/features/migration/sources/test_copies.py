@@ -11,7 +11,7 @@ from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
 from dkronpy.features.migration.sources.systemd import importer
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of
 from tests.unit.features.migration.sources.systemd.test_systemd import ETC, LIB, NIGHT, NOW, SERVICE, write
 
@@ -52,7 +52,7 @@ def test_links_stay_in_the_copy(tmp_path: Path, link: str, start: str) -> None:
 
 def test_a_flat_copy_follows_no_link_to_the_units_of_this_machine(tmp_path: Path) -> None:
     write(tmp_path, {"a.timer": NIGHT, "a.service": SERVICE, "a.service.d": f"->/{ETC}"})
-    assert has_facts(timer(tmp_path / "a.timer").problem, "link … this machine … /etc/systemd/system")
+    assert timer(tmp_path / "a.timer").problem == Mentions("link … this machine … /etc/systemd/system")
 
 
 def test_files_of_variables_are_those_of_the_copy(tmp_path: Path) -> None:

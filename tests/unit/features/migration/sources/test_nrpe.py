@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.sources.nrpe import Options, read_nrpe
-from tests.support.migration.messages import have_facts
+from tests.support.mentions import each_mentions
 from tests.support.migration.readings import command_of, kinds
 
 FILE = """\
@@ -58,7 +58,7 @@ def test_the_file_of_debian(tmp_path: Path) -> None:
     assert (config.user, config.group) == ("nagios", "nagios")
     assert job.document["concurrency_groups"] == ["checks"]
     assert job.document["spread"] == "5m"
-    assert have_facts(
+    assert each_mentions(
         told,
         "nrpe.cfg, line 10: include=/no/such/nrpe_local.cfg",
         "nrpe.cfg, line 11: include_dir=/no/such/nrpe.d/",

@@ -14,8 +14,8 @@ from dkronpy.core.values.times import rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.model.move import Observation
 from dkronpy.features.migration.sources.cron import logs
+from tests.support.mentions import Mentions
 from tests.support.migration.cron_machine import CronMachine, at, subjects_of
-from tests.support.migration.messages import has_facts
 
 HOURLY = "0 * * * * root backup\n"
 RUN = "(root) CMD (backup)"
@@ -221,7 +221,7 @@ def test_a_log_that_says_nothing_is_a_problem(
     if text is not None:
         machine.write("/var/log/syslog", text)
     (seen,) = machine.driver.observe(machine.imported(crontab))
-    assert has_facts(seen.problem, problem)
+    assert seen.problem == Mentions(problem)
 
 
 def test_an_unreadable_log_names_the_group(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -231,7 +231,7 @@ def test_an_unreadable_log_names_the_group(machine: CronMachine, monkeypatch: py
     monkeypatch.setattr(logs, "_read_blocks", denied)
     machine.write("/var/log/syslog", log("12:00:01 backup"))
     (seen,) = machine.driver.observe(machine.imported(HOURLY))
-    assert has_facts(seen.problem, "var/log/syslog … group")
+    assert seen.problem == Mentions("var/log/syslog … group")
 
 
 def test_a_line_with_another_time_is_still_observed_and_a_deleted_one_is_absent(machine: CronMachine) -> None:

@@ -20,7 +20,7 @@ from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.sources.cron.files import has_users
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.recording import recorded
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
@@ -211,7 +211,7 @@ def test_lines_that_are_rejected(line: str, message: str) -> None:
     good, bad = read(f"\n0 0 * * * good\n{line}\n")
     assert not good.problem
     assert bad.problem.startswith("crontab, line 3: ")
-    assert has_facts(bad.problem, message)
+    assert bad.problem == Mentions(message)
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from dkronpy.core.model.auth.roles import Access, Need, Role
 from dkronpy.core.values.fields import validated
 from dkronpy.features.migration.sources.dkron.acl_policies import CAPABILITIES, read_policies
 from dkronpy.features.migration.sources.dkron.acl_roles import roles_for
-from tests.support.migration.messages import has_facts, have_facts
+from tests.support.mentions import Mentions, each_mentions
 
 ALL = " ".join(CAPABILITIES)
 CLUSTER = {"/v1/members": "read", "/v1/leader": "read"}
@@ -72,7 +72,7 @@ def test_viewers_see_the_output():
 def test_a_policy_with_every_route_but_those_of_acls_is_no_administrator():
     rules = READING | {"/v1/jobs": ALL, "/v1/jobs/*": ALL, "/v1/leave": "create", "/v1/restore": "create"}
     assert roles(rules) == [("p", "editor", ["*"])]
-    assert have_facts(changes(rules), "make nodes leave, restore jobs: … admin … create on /v1/acl/policies/*")
+    assert each_mentions(changes(rules), "make nodes leave, restore jobs: … admin … create on /v1/acl/policies/*")
 
 
 @pytest.mark.parametrize(
@@ -89,13 +89,13 @@ def test_a_policy_with_every_route_but_those_of_acls_is_no_administrator():
 def test_what_is_left_out_is_named(more, change):
     assert roles(READING | more) == [("p", "viewer", None)]
     (said,) = changes(READING | more)
-    assert has_facts(said, change)
+    assert said == Mentions(change)
 
 
 def test_a_list_of_all_jobs_is_not_given_with_their_runs():
     rules = CLUSTER | {"/v1/jobs": "list", "/v1/jobs/a-*/executions": "read"}
     assert roles(rules) == [("p", "viewer", ["a-*"])]
-    assert have_facts(changes(rules), "see jobs (all jobs) … viewer … read on /v1/jobs/*/executions")
+    assert each_mentions(changes(rules), "see jobs (all jobs) … viewer … read on /v1/jobs/*/executions")
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from dkronpy.core.options.options import Description, Option
 from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.importer.outlook import with_executors
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 
 
 class Server:
@@ -44,14 +44,14 @@ def test_an_executor_that_a_node_has():
 def test_an_executor_that_no_node_can_run_yet():
     ((kind, text),) = taken("mqtt", Server(mqtt=[])).changes
     assert kind is ChangeKind.MISSING
-    assert has_facts(text, "no node … mqtt … docs/executors.md")
+    assert text == Mentions("no node … mqtt … docs/executors.md")
 
 
 @pytest.mark.parametrize("server", [Server(mqtt=["node1"]), Server()])
 def test_an_executor_that_is_unknown(server):
     """`grpc` is installed here, but not on the server."""
     problem = taken("grpc", server).problem
-    assert has_facts(problem, "executor: … 'grpc' … install")
+    assert problem == Mentions("executor: … 'grpc' … install")
 
 
 @pytest.mark.parametrize("executor", ["", "shell", "http", "external"])

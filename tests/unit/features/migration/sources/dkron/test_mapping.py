@@ -16,8 +16,8 @@ from dkronpy.features.migration.importer.changes import ChangeKind
 from dkronpy.features.migration.importer.dump import Dump, DumpError, from_documents, from_pairs
 from dkronpy.features.migration.importer.mapped import Mapped
 from dkronpy.features.migration.sources.dkron.importer import mapped
+from tests.support.mentions import Mentions
 from tests.support.migration.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
-from tests.support.migration.messages import has_facts
 
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")
 ZERO = "0001-01-01T00:00:00Z"
@@ -133,7 +133,7 @@ def test_a_renamed_job_keeps_its_display_name_parent_and_hash() -> None:
 def test_name_collisions_are_reported() -> None:
     one, other = take(v1("a b"), v1("a.b"))
     assert not one.problem
-    assert has_facts(other.problem, "'a.b' … 'a b' … 'a-b'")
+    assert other.problem == Mentions("'a.b' … 'a b' … 'a-b'")
 
 
 @pytest.mark.parametrize(
@@ -245,7 +245,7 @@ def test_numbers_and_booleans_in_maps_of_texts() -> None:
 )
 def test_problems_are_reported(fields: dict[str, Any], problem: str) -> None:
     (job,) = take(v1(**fields))
-    assert has_facts(job.problem, problem)
+    assert job.problem == Mentions(problem)
     assert job.document == {}
 
 

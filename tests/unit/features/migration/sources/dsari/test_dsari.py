@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from dkronpy.features.migration.sources.dsari.importer import Found, read_dsari, stored_name
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 
 
 def found(directory: Path, text: str, stored: list[dict[str, Any]] | None = None) -> Found:
@@ -30,7 +30,7 @@ def test_says_if_dsari_may_have_run_a_weekly_job_on_another_day(tmp_path: Path) 
     )
     notes = {job.name: [change.text for change in job.changes if "croniter" in change.text] for job in jobs.jobs}
     assert notes["daily"] == []
-    assert has_facts(notes["weekly"][0], "dsari … Tuesday … Sunday")
+    assert notes["weekly"][0] == Mentions("dsari … Tuesday … Sunday")
 
 
 def test_runs_go_to_the_job_that_had_their_name() -> None:

@@ -11,7 +11,7 @@ import pytest
 from dkronpy.client import Client
 from dkronpy.features.migration.sources.dsari.runs import Runs
 from dkronpy.features.migration.sources.dsari.transfer import losses
-from tests.support.migration.messages import have_facts
+from tests.support.mentions import each_mentions
 
 HERE = dict.fromkeys(("count", "age", "size", "failed_count", "failed_age", "output", "max_runs", "max_output"), None)
 DAY = 86_400
@@ -49,7 +49,7 @@ def lost(folder: Path, here: dict[str, Any], retention: dict[str, Any], *, newer
     ],
 )  # fmt: skip
 def test_limits(tmp_path: Path, here: dict[str, Any], retention: dict[str, Any], expected: list[str]) -> None:
-    assert have_facts(lost(tmp_path, here, retention), *expected)
+    assert each_mentions(lost(tmp_path, here, retention), *expected)
 
 
 def test_newer_runs_take_room(tmp_path: Path) -> None:

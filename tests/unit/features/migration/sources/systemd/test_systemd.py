@@ -25,7 +25,7 @@ from dkronpy.features.migration.sources.systemd.unit_files import (
     time_span,
 )
 from dkronpy.features.migration.sources.systemd.unit_service import variables
-from tests.support.migration.messages import has_facts
+from tests.support.mentions import Mentions
 from tests.support.migration.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
@@ -201,7 +201,7 @@ def test_specifiers_of_system_units(tmp_path: Path) -> None:
 def test_templates_are_no_jobs(tmp_path: Path) -> None:
     write(tmp_path, {f"{LIB}/a@.timer": NIGHT, f"{LIB}/a@.service": SERVICE})
     (job,) = read_timers([tmp_path / LIB / "a@.timer"], "", NOW)
-    assert has_facts(job.problem, "template … a@NAME.timer")
+    assert job.problem == Mentions("template … a@NAME.timer")
 
 
 def test_a_users_timer_runs_as_that_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -307,7 +307,7 @@ def test_commands(tmp_path: Path, service: str, line: str) -> None:
     ],
 )
 def test_rejects_unsupported_units(tmp_path: Path, timer: str, service: str, message: str) -> None:
-    assert has_facts(one(tmp_path, timer, service).problem, message)
+    assert one(tmp_path, timer, service).problem == Mentions(message)
 
 
 def test_rejects_files_that_are_no_timers(tmp_path: Path) -> None:
@@ -329,7 +329,7 @@ def test_the_command_that_0_1_wrote_is_known(tmp_path: Path) -> None:
 def test_privileges_before_commands_are_reported(tmp_path: Path) -> None:
     assert "left_out" in kinds(ran(tmp_path, "ExecStart=+/bin/a"))
     job = ran(tmp_path, "User=alice\nExecStart=+/bin/a")
-    assert any(has_facts(change.text, "alice … root") for change in job.changes)
+    assert any(change.text == Mentions("alice … root") for change in job.changes)
 
 
 @pytest.mark.parametrize(
@@ -352,8 +352,8 @@ def test_lines_that_systemd_ignores_are_reported(tmp_path: Path) -> None:
     )
     told = "\n".join(change.text for change in job.changes)
     assert "backup.timer, line 3: systemd ignores 'persistent'" in told
-    assert has_facts(told, "backup.service, line 2: … 'B 2C=3' … NAME=value")
-    assert has_facts(told, "backup.service, line 3: … '# x' … comment")
+    assert told == Mentions("backup.service, line 2: … 'B 2C=3' … NAME=value")
+    assert told == Mentions("backup.service, line 3: … '# x' … comment")
     assert command_of(job).env == {"A": "1", "D": "4"}
 
 
@@ -382,7 +382,7 @@ def test_files_of_variables_are_read_at_each_run(tmp_path: Path) -> None:
 def test_files_of_variables_that_a_shell_reads_differently(tmp_path: Path, text: str, message: str) -> None:
     (tmp_path / "a.env").write_text(text)
     job = one(tmp_path, NIGHT, f"[Service]\nEnvironmentFile={tmp_path}/a.env\nExecStart=/bin/a $OPTS\n")
-    assert has_facts(job.problem, message)
+    assert job.problem == Mentions(message)
 
 
 def test_splits_words() -> None:
